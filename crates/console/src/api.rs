@@ -1,4 +1,4 @@
-//! Calls `/api/v1` inside this node, on behalf of a browser.
+//! Calls `/api/v1` in-process on behalf of a browser.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,19 +20,19 @@ use tokio::time::Instant;
 
 use super::url::Url;
 
-/// How long one call may take.
+/// Timeout of one call.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) type Result<T> = std::result::Result<T, Problem>;
 
-/// Why something could not be shown or done, mostly in the API's words.
+/// An error to show to the user. Most come from the API.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Problem {
     pub(super) status: StatusCode,
     pub(super) message: String,
-    /// The API's `error` object, if it was the API that refused.
+    /// The API's `error` object, if the error came from the API.
     pub(super) error: Box<ErrorDetail>,
-    /// The journal record of a rule's refusal.
+    /// The journal record of a refusal.
     pub(super) record: Option<String>,
 }
 
@@ -46,7 +46,7 @@ impl Problem {
     }
 
     pub(super) fn no_page() -> Problem {
-        Problem::new(StatusCode::NOT_FOUND, "there is no such page")
+        Problem::new(StatusCode::NOT_FOUND, "page not found")
     }
 
     pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
@@ -60,7 +60,7 @@ impl Problem {
         Problem { status: response.status, message, error, record }
     }
 
-    /// The rule's refusal, if it was one.
+    /// Returns the refusal, if the error is one.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         Refusal::from_parts(&self.error.code, &self.error.numbers)
     }
@@ -78,7 +78,7 @@ pub(super) struct Call {
     pub(super) body: Bytes,
     /// The idempotency key; may be empty.
     pub(super) key: String,
-    /// A person's reason, for the journal; may be empty.
+    /// The user's reason for the journal; may be empty.
     pub(super) reason: String,
     /// `If-Match` or `If-None-Match`, and its value.
     pub(super) condition: Option<(&'static str, String)>,
@@ -90,14 +90,14 @@ impl Call {
     }
 }
 
-/// The API, as one browser's request reaches it.
+/// An API client for one browser request.
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) cx: Arc<Context>,
     /// The browser's request.
     pub(super) head: Arc<Head>,
     pub(super) credential: Option<Credentials>,
-    /// The past moment that reads are about; empty for now.
+    /// The `at` parameter for as-of reads, or empty for the present.
     pub(super) at: String,
 }
 
@@ -106,7 +106,7 @@ impl Api {
         Api { cx, head, credential: None, at: String::new() }
     }
 
-    /// Reads what this node has. A visit has waited before until that is up to date, or says how old it is.
+    /// Reads this node's state. The visit has already waited for it to be current, or shows its age.
     pub(super) fn read(&self, url: Url) -> BoxFuture<'static, Result<Response>> {
         self.send(&Call::new(Method::GET, url.with("consistency", "stale").with("at", &self.at), ""))
     }
@@ -115,11 +115,11 @@ impl Api {
         body(&self.read(url).await?)
     }
 
-    /// Sends a write, and once more if a failover got in its way. Its key keeps it from being done twice.
+    /// Sends a write, and retries once after a failover. The idempotency key prevents it from being applied twice.
     pub(super) async fn write(&self, call: &Call) -> Result<Response> {
         match self.send(call).await {
             Err(first) if first.status.is_server_error() && self.has_majority() => {
-                // only a rule's answer shows what became of the first attempt
+                // Only a journaled outcome reveals what happened to the first attempt.
                 let is_open = |second: &Problem| first.may_have_been_done() && second.record.is_none();
                 self.send(call).await.map_err(|second| if is_open(&second) { first.clone() } else { second })
             }
@@ -148,7 +148,10 @@ impl Api {
         {
             if !text.is_empty() {
                 let value = HeaderValue::from_bytes(text.as_bytes());
-                headers.insert(name, value.map_err(|_invalid| Problem::bad_input("the form has control characters"))?);
+                headers.insert(
+                    name,
+                    value.map_err(|_invalid| Problem::bad_input("the form contains control characters"))?,
+                );
             }
         }
         let raw = Raw { method: call.method.clone(), path: call.url.path.clone(), query: call.url.query(), headers };
@@ -158,15 +161,14 @@ impl Api {
     }
 }
 
-/// A reply's JSON as a type.
+/// Deserializes a response body.
 pub(super) fn body<T: DeserializeOwned>(response: &Response) -> Result<T> {
     let bytes = match &response.body {
         Content::Whole(bytes) => &bytes[..],
         Content::Stream(_) => &[],
     };
-    let unreadable = |error| {
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the API's response is not as expected: {error}"))
-    };
+    let unreadable =
+        |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("unexpected API response: {error}"));
     serde_json::from_slice(bytes).map_err(unreadable)
 }
 

@@ -1,4 +1,4 @@
-//! Lists as files: the same query as on the page, with all rows and all columns. They are streamed page by page.
+//! Exports lists as files. An export runs the page's query for all rows and columns, and streams it page by page.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -14,7 +14,7 @@ use super::api::{Api, Problem, Result, plain};
 use super::url::Url;
 use super::visit::Visit;
 
-/// Rows that are asked for at a time.
+/// Number of rows that are fetched at a time.
 const CHUNK: usize = 1_000;
 /// The parameters that choose rows.
 const FILTERS: [&str; 14] = [
@@ -112,11 +112,11 @@ const LISTS: [(&str, &[&str]); 15] = [
     ),
 ];
 
-/// Reads a list piece by piece.
+/// Reads a list in chunks.
 struct Reader {
     api: Api,
     list: &'static str,
-    /// The request for the next piece.
+    /// The request for the next chunk.
     next: Option<Url>,
     /// The journal's last record when the export began: it may grow faster than it is read.
     last_record: u64,
@@ -145,7 +145,7 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     };
     let last_record = visit.api.cx.replica.status().applied_seq;
     let mut reader = Reader { api: visit.api.clone(), list, next: Some(first), last_record };
-    // the first piece before the reply begins, so that a refusal becomes a page
+    // Fetch the first chunk before the response starts, so that an error can still become an error page.
     text.extend(reader.chunk().await?.iter().map(|row| line(row, columns)));
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
@@ -161,7 +161,7 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     ))
 }
 
-/// Has the browser save a reply under this name, which must not be a user's text.
+/// Makes the browser save a response under this name, which must not contain user input.
 pub(super) fn attachment(mut response: Response, name: &str) -> Response {
     response.headers.retain(|(name, _)| name != "content-disposition");
     response.with("content-disposition", &format!("attachment; filename=\"{name}\""))
@@ -202,7 +202,7 @@ impl Reader {
         Ok(rows)
     }
 
-    /// The rows of the period's first day. What the API gives no name is one more row, so that they add up.
+    /// Returns the rows of the period's first day. Unattributed usage gets an extra row, so that the rows add up.
     async fn day(&mut self, period: Url) -> Result<Vec<Value>> {
         let date = period.param("from");
         let mut history: UsageHistory = self.api.get(period.clone().with("to", date)).await?;

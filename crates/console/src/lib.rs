@@ -1,8 +1,8 @@
-//! The web console under `/ui/`. It is a client of `/api/v1` inside the node, so it has the API's commands, rights and
-//! refusals, and nothing else.
+//! The web console under `/ui/`. It is an in-process client of `/api/v1`, so it has exactly the API's commands, rights
+//! and refusals.
 //!
-//! A request becomes a `Visit`. A screen or a form asks the API through it and returns a `Page`, which the templates
-//! in `templates/` turn into HTML.
+//! Each request becomes a `Visit`. A screen or form queries the API through it and returns a `Page`, which the templates
+//! in `templates/` render as HTML.
 
 mod api;
 mod assets;
@@ -47,13 +47,13 @@ pub struct Console {
 }
 
 impl Console {
-    /// The console in front of this API.
+    /// Creates a console for this API.
     #[must_use]
     pub fn new(cx: Arc<Context>, manual: Manual) -> Console {
         Console { cx, sessions: Arc::default(), manual }
     }
 
-    /// Answers a request.
+    /// Handles a request.
     pub async fn serve(&self, request: Request) -> Response {
         let started = Instant::now();
         let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");
@@ -96,7 +96,7 @@ impl Console {
         self.admit(&request.head, Some(values)).await
     }
 
-    /// Finds out who asks. Whoever is not signed in gets the sign-in form at the same address, and goes on from there.
+    /// Authenticates the request. A signed-out user gets the sign-in form at the same URL, and continues from there.
     async fn admit(&self, head: &Arc<Head>, posted: Option<Values>) -> Result<Response> {
         let mut api = Api::new(Arc::clone(&self.cx), Arc::clone(head));
         api.credential = self.sessions.credential(head);
@@ -146,8 +146,8 @@ async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Response> {
     Ok(visit.show(page))
 }
 
-/// Whether an `Accept` header puts HTML first. Java's `HttpURLConnection` does so by default, with `image/gif` next, and
-/// is no browser.
+/// Returns true if an `Accept` header lists HTML first. Java's `HttpURLConnection` does so by default but is not a
+/// browser; it is recognized by `image/gif`.
 pub fn prefers_html(accept: &str) -> bool {
     accept.split(',').next().is_some_and(|first| first.trim() == "text/html") && !accept.contains("image/gif")
 }

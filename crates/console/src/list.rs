@@ -1,4 +1,4 @@
-//! A list of the API as a section of a page: filters, one page of rows, and the export of all of them.
+//! Shows an API list as a section of a page, with filters, one page of rows, and an export link.
 //!
 //! A page may have several lists, so their parameters begin with the list's name: `slaves.search`, `slaves.after`.
 
@@ -12,34 +12,34 @@ use super::visit::Visit;
 
 /// Rows on a page.
 pub(super) const ROWS: usize = 50;
-/// Most rows that are sorted: one page of the API.
+/// Maximum number of rows that are sorted, which is one page of the API.
 const SORTED: usize = 10_000;
 
 /// A parameter of the API that the reader can set.
 #[derive(Clone, Copy)]
 pub(super) enum Filter {
-    /// Its name, its label and the type of its input.
+    /// A text input: name, label and input type.
     Typed(&'static str, &'static str, &'static str),
-    /// Its name, its label and its values.
+    /// A select: name, label and values.
     Choice(&'static str, &'static str, &'static [&'static str]),
 }
 
-pub(super) const SEARCH: Filter = Filter::Typed("search", "Part of a name", "search");
+pub(super) const SEARCH: Filter = Filter::Typed("search", "Search by name", "search");
 
 #[derive(Default)]
 pub(super) struct List<'a> {
     pub(super) title: &'static str,
-    /// Its path in the API.
+    /// The list's path in the API.
     pub(super) name: &'static str,
     /// Parameters that the page sets.
     pub(super) only: &'a [(&'a str, &'a str)],
     pub(super) filters: &'a [Filter],
     pub(super) heads: &'a [&'a str],
-    /// What stands there while it has no rows.
+    /// The text shown if there are no rows.
     pub(super) empty: &'static str,
-    /// For a list that may be too long to be sorted here: the heads that the API sorts by, and its words for them.
+    /// For lists that may be too long to sort here: the headings that the API can sort by, with their API names.
     pub(super) orders: &'a [(&'a str, &'a str)],
-    /// The head that it is sorted by at first, with `-` in front for descending; empty: as the API lists it.
+    /// The default sort column, with a leading `-` for descending order. If empty, the API's order is kept.
     pub(super) sorted_by: &'a str,
 }
 
@@ -61,7 +61,7 @@ impl List<'_> {
                 let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
                 section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
                 if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(SORTED) {
-                    section.note += &format!(", sorted among the first {}", grouped(SORTED as u64));
+                    section.note += &format!(", only the first {} are sorted", grouped(SORTED as u64));
                 }
                 section
             }
@@ -103,7 +103,7 @@ impl List<'_> {
         let page = |after: &str| visit.here().with(&self.key("after"), after);
         let first = (!is_first).then(|| Link::new("First page", page("")));
         let empty =
-            if next.is_empty() { "Nothing matches." } else { "Nothing matches so far. The next page searches on." };
+            if next.is_empty() { "No matches." } else { "No matches so far. The search continues on the next page." };
         let next = (!next.is_empty()).then(|| Link::new("Next page", page(next)));
         let pages: Vec<Link> = first.into_iter().chain(next).collect();
         Section::new(self.title)
@@ -117,7 +117,7 @@ impl List<'_> {
         visit.sorting(self.name, self.sorted_by)
     }
 
-    /// The journal has one order: that in which things happened.
+    /// Returns true if a column is sortable. The journal is always chronological.
     fn sorts_by(&self, head: &str) -> bool {
         let is_offered = self.orders.is_empty() || self.orders.iter().any(|(known, _)| *known == head);
         self.name != "journal" && self.heads.contains(&head) && is_offered
@@ -160,7 +160,7 @@ impl List<'_> {
     }
 }
 
-/// The same address, with every list on its first page.
+/// Returns the URL with every list reset to its first page.
 pub(super) fn first_pages(mut url: Url) -> Url {
     url.pairs.retain(|(name, _)| !name.ends_with(".after"));
     url

@@ -1,4 +1,4 @@
-//! The manual, for the links in alerts and dashboards. It needs neither a login nor a majority.
+//! Serves the manual, for the links in alerts and dashboards. It needs neither a login nor a majority.
 
 use hyper::StatusCode;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};

@@ -1,4 +1,4 @@
-//! Signing in and out, the session cookie, and the check that a form comes from the console itself.
+//! Sign-in and sign-out, the session cookie, and protection against cross-site form submissions.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -24,22 +24,22 @@ use super::forms::Values;
 use super::url::Url;
 use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
 
-/// The cookie with the token. Browsers take a name like this only over HTTPS, and only from this very host.
+/// The session cookie. Browsers accept the `__Host-` prefix only over HTTPS and only from this exact host.
 const SECURE_COOKIE: &str = "__Host-qm";
-/// The same over plain HTTP, which nodes speak on loopback only.
+/// The session cookie over plain HTTP, which nodes serve on loopback only.
 const PLAIN_COOKIE: &str = "qm";
-/// How long a sign-in lasts that only this node knows.
+/// The lifetime of a read-only session that only this node knows about.
 const LOCAL_TIME: Duration = Duration::from_secs(600);
-/// Most of those at a time; one more ends the oldest.
+/// Maximum number of such sessions. A further one evicts the oldest.
 const LOCAL_SESSIONS: usize = 1_000;
 
 const USER: &str = "_user";
 const PASSWORD: &str = "_password";
-/// The password that takes the place of a one-time password, twice.
+/// The two inputs for the password that replaces a one-time password.
 const NEW_PASSWORD: [&str; 2] = ["_new_password", "_repeated"];
 
-/// A session is a token of the API's login. That is a write, so without a majority a node keeps read-only sessions of its
-/// own here.
+/// Read-only sessions. A normal session is a login token, but creating one is a write, so a node without a majority keeps
+/// its own sessions here.
 #[derive(Default)]
 pub(super) struct Sessions(Mutex<VecDeque<LocalSession>>);
 
@@ -50,7 +50,7 @@ struct LocalSession {
 }
 
 impl Sessions {
-    /// What a request's cookie stands for.
+    /// Returns the credentials for a request's cookie.
     pub(super) fn credential(&self, head: &Head) -> Option<Credentials> {
         let token = cookie(head)?;
         let hash = sha256(&[token.as_bytes()]);
@@ -103,7 +103,7 @@ impl Sessions {
         Ok(set_cookie(head, &token))
     }
 
-    /// Ends the session. The browser forgets it, even if the cluster cannot.
+    /// Ends the session. The cookie is cleared even if the cluster cannot revoke the token.
     pub(super) async fn sign_out(&self, api: &Api) -> Response {
         let hash = cookie(&api.head).map(|token| sha256(&[token.as_bytes()]));
         self.local().retain(|session| Some(session.hash) != hash);
@@ -111,7 +111,7 @@ impl Sessions {
         let is_left = matches!(api.credential, Some(Credentials::Token(_)))
             && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
         let response = if is_left {
-            let text = "This browser has forgotten the session. The cluster could not revoke its token, which expires by itself.";
+            let text = "You are signed out in this browser. The cluster could not revoke the session's token, but it will expire.";
             let notice = Notice::new(Tone::Warning, text).link("Sign in", Url::page(""));
             bare_page(&Page::new("", "Signed out").notice(notice))
         } else {
@@ -121,17 +121,17 @@ impl Sessions {
     }
 }
 
-/// Sets the password that the form has besides a one-time password, and returns it.
+/// Replaces a one-time password with the new password from the form, and returns the new one.
 async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> {
     let (user, old) = (values.get(USER), values.get(PASSWORD));
     let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
     let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
     let (caller, _) = checked.map_err(|error| Problem::of(&api.head, error))?;
     if new.is_empty() || new.starts_with(ONE_TIME) {
-        return Err(Problem::bad_input("this is a one-time password: type it again, and choose your own"));
+        return Err(Problem::bad_input("this is a one-time password: enter it again and choose a new password"));
     }
     if new != repeated {
-        return Err(Problem::bad_input("the two new passwords differ"));
+        return Err(Problem::bad_input("the new passwords do not match"));
     }
     let call =
         Call::new(Method::PUT, Url::api("users").join(user).join("password"), json!({"password": new}).to_string());
@@ -143,12 +143,12 @@ pub(super) fn is_sign_in(values: &Values) -> bool {
     values.has(USER)
 }
 
-/// The sign-in form. It carries along what was typed into another form.
+/// Renders the sign-in form, carrying over the input of an interrupted form.
 pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem>) -> Response {
     form_page(head, carried, problem, None)
 }
 
-/// The sign-in form once more. After a one-time password, it asks for a new one.
+/// Renders the sign-in form after a failure. For a one-time password, it also asks for a new one.
 pub(super) fn refused_page(head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
     let newcomer = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
     form_page(head, carried, Some(problem), newcomer)
@@ -158,11 +158,11 @@ fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: O
     let mut page = Page::new("", "Sign in");
     page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
     page.notices.extend(problem.map(|problem| match problem.status {
-        StatusCode::UNAUTHORIZED => Notice::new(Tone::Bad, "The user name or the password is wrong."),
+        StatusCode::UNAUTHORIZED => Notice::new(Tone::Bad, "Invalid user name or password."),
         _ => problem.into(),
     }));
     if !carried.is_empty() {
-        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to go on with your form."));
+        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to continue with your form."));
     }
     let input = |name, label, kind, autocomplete| Input {
         is_required: true,
@@ -174,14 +174,14 @@ fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: O
         input(PASSWORD, "Password", "password", "current-password"),
     ];
     if newcomer.is_some() {
-        let names = NEW_PASSWORD.into_iter().zip(["New password", "The new password again"]);
+        let names = NEW_PASSWORD.into_iter().zip(["New password", "Confirm new password"]);
         inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
     }
     let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
     bare_page(&page.section(Section::new("").block(form))).with("www-authenticate", "Cookie realm=\"quartermaster\"")
 }
 
-/// Refuses a form that another site has sent. Browsers say so in `Sec-Fetch-Site`, older ones only by `Origin`.
+/// Rejects a form that another site submitted. Browsers indicate this in `Sec-Fetch-Site`, older ones only in `Origin`.
 pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
     let is_ours = match (head.header("sec-fetch-site"), head.header(ORIGIN)) {
         (Some(site), _) => site == "same-origin",
@@ -193,15 +193,15 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
     };
     let is_open = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
     let message = if head.header(HOST).is_some_and(is_open) {
-        "the console takes forms from other machines only over HTTPS: give the proxy a certificate, and use https://"
+        "the console accepts forms from other machines only over HTTPS; give the proxy a certificate and use https://"
     } else {
-        "this form did not come from the console, so nothing was done"
+        "this form did not come from the console, so nothing was changed"
     };
     if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
 }
 
 fn cookie(head: &Head) -> Option<&str> {
-    // by bytes: other applications on this host may set cookies that are not ASCII
+    // Compare bytes, because other applications on this host may set cookies that are not ASCII.
     let named = |name: &str| {
         let mut all = head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
         all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
@@ -218,7 +218,7 @@ fn set_cookie(head: &Head, token: &str) -> String {
     }
 }
 
-/// Whether the browser that sent a form uses plain HTTP. Only it can tell: a proxy may stand in between.
+/// Returns true if the browser submitted the form over plain HTTP. With a proxy in between, only the browser can tell.
 fn is_plain(head: &Head) -> bool {
     head.header(ORIGIN).is_some_and(|origin| origin.starts_with("http://"))
 }

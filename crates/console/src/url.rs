@@ -1,4 +1,4 @@
-//! Addresses of pages and of the API. Whatever is put into one is percent-encoded.
+//! Builds URLs of console pages and API routes. Every inserted value is percent-encoded.
 
 use std::fmt;
 
@@ -58,7 +58,7 @@ impl Url {
         pairs.collect::<Vec<_>>().join("&")
     }
 
-    /// The reply that sends a browser here.
+    /// Returns a redirect to this URL.
     pub(super) fn redirect(&self) -> Response {
         Response::empty(StatusCode::SEE_OTHER).with("location", &self.to_string())
     }

@@ -1,4 +1,4 @@
-//! One request of somebody who is signed in: who it is, which moment is shown, and whether anything can be changed.
+//! The context of one request by a signed-in user: their identity, the time being shown, and whether writes are possible.
 
 use std::time::Duration;
 
@@ -18,23 +18,23 @@ use super::url::Url;
 use super::view::{Cell, Clock, Frame, Link, Notice, Page, Sorting, Tone, framed_page};
 use super::{forms, list};
 
-/// How long a page waits for a leader before it shows what this node has. A failover takes a quarter of it.
+/// How long a page waits for a leader before it shows this node's own state. A failover takes about a quarter of this.
 const FAILOVER: Duration = Duration::from_secs(2);
 
 pub(super) struct Visit {
     pub(super) api: Api,
-    /// The API's answer to `whoami`.
+    /// The API's response to `whoami`.
     pub(super) identity: Identity,
     /// The moment that is shown, in the cluster's zone.
     pub(super) clock: Clock,
-    /// How old this node's state is, if no leader has confirmed it.
+    /// The age of this node's state, if no leader has confirmed it.
     pub(super) age: Option<Duration>,
-    /// The record of the past that is shown.
+    /// The record that an as-of page shows.
     record: Option<String>,
     cluster: String,
     /// The rules in force.
     pub(super) rules: u32,
-    /// What needs attention; `None` for those who may not see it.
+    /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
 }
 
@@ -45,7 +45,7 @@ impl Visit {
         }
         let (replica, deadline) = (&api.cx.replica, Instant::now() + FAILOVER);
         let is_fresh = api.has_majority() && replica.view(Consistency::Linearizable, deadline).await.is_ok();
-        // a read-only session ends with its reason
+        // A read-only session ends as soon as the cluster has a leader again.
         let is_local = matches!(api.credential, Some(Credentials::Verified(_)));
         if is_local && is_fresh {
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in again"));
@@ -62,7 +62,7 @@ impl Visit {
         Ok(Visit { identity, clock, age, record: None, cluster, rules, attention: None, api })
     }
 
-    /// From here on, reads are about the moment in the parameter `at`, if there is one.
+    /// Applies the `at` parameter, if present, to all further reads.
     pub(super) async fn go_to_moment(&mut self) -> Result<()> {
         if self.param("at").is_empty() {
             return Ok(());
@@ -76,14 +76,14 @@ impl Visit {
         Ok(())
     }
 
-    /// Asks what needs attention, for the frame.
+    /// Fetches the attention items for the page header.
     pub(super) async fn with_attention(&mut self) {
         if self.may(Right::View) {
             self.attention = self.api.get::<Attention>(Url::api("attention")).await.ok().map(|all| all.items);
         }
     }
 
-    /// A text that follows from these parts, and that nobody can make without this session.
+    /// Returns a tag for these parts that only this session can compute.
     pub(super) fn seal(&self, parts: &[&str]) -> String {
         let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
         hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
@@ -93,14 +93,17 @@ impl Visit {
         !self.api.at.is_empty()
     }
 
-    /// Why nothing can be changed, if that is so. A form that was sent waits for a leader as long as the API does.
+    /// Returns why writes are not possible, if so. A submitted form waits for a leader as long as the API would.
     pub(super) fn read_only(&self) -> Option<Problem> {
         let is_local = matches!(self.api.credential, Some(Credentials::Verified(_)));
         let may_wait = self.api.head.method == Method::POST && !is_local && self.api.has_majority();
         if self.is_past() {
-            Some(Problem::bad_input("the past cannot be changed"))
+            Some(Problem::bad_input("changes are not possible in a historical view"))
         } else if self.age.is_some() && !may_wait {
-            Some(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "this has to wait until the cluster has a leader again"))
+            Some(Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "changes are not possible until the cluster has a leader again",
+            ))
         } else {
             None
         }
@@ -110,55 +113,56 @@ impl Visit {
         self.identity.rights.iter().any(|name| name == right.name())
     }
 
-    /// A parameter of the page's address; empty if it is absent.
+    /// Returns a query parameter of the page, or an empty string.
     pub(super) fn param(&self, name: &str) -> &str {
         self.api.head.param(name).unwrap_or_default()
     }
 
-    /// The name of what the page is about. It is a parameter, since browsers take names such as `..` out of a path.
+    /// Returns the name of the page's object. It is a query parameter, because browsers remove names like `..` from paths.
     pub(super) fn name(&self) -> Result<&str> {
         Some(self.param("name")).filter(|name| !name.is_empty()).ok_or_else(Problem::no_page)
     }
 
-    /// This page, without the note on what was just done.
+    /// Returns this page's URL without the parameters of a success notice.
     pub(super) fn here(&self) -> Url {
         Url::of(&self.api.head).with("done", "").with("record", "").with("seal", "")
     }
 
-    /// Another page, as of the same moment.
+    /// Returns the URL of another page as of the same time.
     pub(super) fn page(&self, page: &'static str) -> Url {
         Url::page(page).with("at", &self.api.at)
     }
 
-    /// A name that leads to its page.
+    /// Returns a name that links to its page.
     pub(super) fn named(&self, page: &'static str, name: &str) -> Cell {
         if name.is_empty() { Cell::text("") } else { Cell::text(name).link(self.page(page).with("name", name)) }
     }
 
-    /// A slave by its label, which leads to its page.
+    /// Returns a slave's label, linked to its page.
     pub(super) fn slave(&self, id: &str, label: Option<&str>) -> Cell {
         let label = label.filter(|label| !label.trim().is_empty()).unwrap_or(id);
         Cell::text(label).link(self.page("slave").with("name", id))
     }
 
-    /// How the table with this name is sorted. `default` is a head, with `-` in front for descending.
+    /// Returns the sort order of a table. `default` is a column heading, with a leading `-` for descending order.
     pub(super) fn sorting(&self, table: &str, default: &str) -> Sorting {
         Sorting::new(list::first_pages(self.here()), table, default)
     }
 
-    /// The link to the journal's records about something.
+    /// Returns a link to the journal records about an object.
     pub(super) fn history(&self, object: &str) -> Option<Link> {
         self.may(Right::ReadJournal).then(|| Link::new("History", self.page("journal").with("journal.object", object)))
     }
 
-    /// The buttons for those of these actions that the user may take, on the thing with this name.
+    /// Returns buttons for those actions on the named object that the user may perform.
     pub(super) fn actions(&self, ids: &[&str], name: &str) -> Vec<Link> {
         ids.iter().filter_map(|id| forms::button(self, id, name)).collect()
     }
 
-    /// A page in its frame, or why there is none.
+    /// Renders a page, or the error that prevented it, inside the common frame.
     pub(super) fn show(&self, page: Result<Page>) -> Response {
         let mut page = page.unwrap_or_else(Page::from);
+        page.localize_times(&self.clock);
         page.notices.splice(0..0, self.banners());
         page.is_live &= !self.is_past();
         let status = self.api.cx.replica.status();
@@ -179,7 +183,7 @@ impl Visit {
         framed_page(&page, frame)
     }
 
-    /// The moment that the page's data are of.
+    /// Formats the time that the page's data is from.
     fn shown(&self) -> String {
         let age = self.age.filter(|_| !self.is_past()).unwrap_or_default();
         let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
@@ -189,13 +193,13 @@ impl Visit {
     fn banners(&self) -> impl Iterator<Item = Notice> {
         let stale = self.age.map(|age| {
             let age = duration::rough(age.as_secs());
-            Notice::new(Tone::Bad, "Nothing can be changed now.")
-                .more(format!("This node has no leader. It shows what it has, which is {age} old."))
+            Notice::new(Tone::Bad, "The console is read-only.")
+                .more(format!("This node has no leader. The data shown is {age} old."))
                 .link("See the cluster", Url::page("cluster"))
         });
         let past = self.record.as_ref().map(|record| {
-            Notice::new(Tone::Info, "This is the past.")
-                .more(format!("It is what held at {}, after record {record}.", self.shown()))
+            Notice::new(Tone::Info, "This is a historical view.")
+                .more(format!("It shows the state at {}, after record {record}.", self.shown()))
                 .link("Back to now", self.here().with("at", ""))
         });
         stale.into_iter().chain(past).chain(forms::done(self))

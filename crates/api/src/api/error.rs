@@ -74,7 +74,7 @@ pub enum ApiError {
     License(LicenseError),
     /// The deadline passed. A write may or may not have taken effect.
     TooLate {
-        /// Whether the request might have changed something.
+        /// True if the request might have changed something.
         write: bool,
     },
 }

@@ -64,7 +64,7 @@ fn any_modified_byte_or_truncation_is_detected() {
         read.ok().map(|contents| contents.is_exact)
     };
     assert_eq!(is_exact(&file), Some(true));
-    // the last digit of the certificate's base64 has bits that mean nothing
+    // The last digit of the certificate's base64 has bits that mean nothing.
     for at in (0..file.len()).step_by(7).filter(|at| file.get(at + 1) != Some(&b'=')) {
         let mut changed = file.clone();
         changed[at] ^= 1;

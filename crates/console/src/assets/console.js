@@ -1,11 +1,11 @@
-// Every page works without this script. It keeps a page up to date, keeps what was typed, and adds a key and local time.
+// Every page works without this script. It adds live updates, form restoration, a search shortcut and local times.
 
 const EVERY_MS = 5000;
-const PATIENCE_MS = 10000;
+const TIMEOUT_MS = 10000;
 
 const byId = (id) => document.getElementById(id);
 
-/** Makes `shown` like `fresh` with few changes, so that focus, scroll position and a screen reader's place stay. */
+/** Updates `shown` to match `fresh` with minimal changes, preserving focus, scroll position and a screen reader's place. */
 function patch(shown, fresh) {
   if (shown.isEqualNode(fresh)) return;
   if (shown.nodeName !== fresh.nodeName) {
@@ -32,11 +32,11 @@ function patch(shown, fresh) {
 const isTyping = () => document.activeElement?.matches("input, textarea, select");
 const isPaused = () => sessionStorage.getItem("paused") === "true";
 
-/** Returns whether it is worth asking again. */
+/** Refreshes the page. Returns whether to keep polling. */
 async function refresh() {
   if (document.hidden || isPaused() || isTyping() || !getSelection().isCollapsed) return true;
   try {
-    const answer = await fetch(location.href, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     const isRefused = answer.status >= 400 && answer.status < 500;
     byId("unreachable").hidden = answer.status < 500;
     byId("outdated").hidden = !isRefused;
@@ -77,10 +77,10 @@ document.addEventListener("pointerover", ({ target }) => {
   if (target instanceof HTMLTimeElement) target.title = `Your time: ${new Date(target.dateTime).toLocaleString()}`;
 });
 
-// The browser forgets the form that led here, which may have had a password: a reload does not send it again.
+// Drop the submitted form from the history, since it may have contained a password and a reload would resend it.
 history.replaceState(history.state, "", location.href);
 
-/** Back shows a form as it was sent, with the version that it began with. Secrets and its key are not kept. */
+/** Restores a form's input and original version after Back. Secrets and the idempotency key are not stored. */
 function keepTyped(form) {
   const isKept = (input) =>
     input.name && !["password", "file"].includes(input.type) && !["_key", "_previewed"].includes(input.name);
@@ -99,7 +99,7 @@ function keepTyped(form) {
 
 document.querySelectorAll("main form.edit").forEach(keepTyped);
 
-// On a phone, the screens are in one line that scrolls.
+// On a phone the navigation is one scrolling line, so scroll the current screen into view.
 const current = document.querySelector("nav [aria-current]");
 if (current) current.closest("ul").scrollLeft = current.offsetLeft - innerWidth / 3;
 

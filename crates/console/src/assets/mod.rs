@@ -1,4 +1,4 @@
-//! The style sheet, the script and the icon. Their addresses hold a hash of all three, so browsers keep them for long.
+//! The style sheet, script and icon. Their URLs contain a hash of all three, so browsers can cache them indefinitely.
 
 use std::sync::LazyLock;
 
@@ -20,7 +20,7 @@ pub(super) fn address(name: &str) -> String {
     format!("/ui/assets/{}-{name}", *HASH)
 }
 
-/// During an upgrade, a page may come from a node with other files. It gets ours, but must not keep them.
+/// Serves an asset. During an upgrade, a page from another node may request a different hash; that must not be cached.
 pub(super) fn serve(file: &str) -> Result<Response> {
     let (hash, name) = file.split_once('-').ok_or_else(Problem::no_page)?;
     let (_, kind, text) = FILES.into_iter().find(|(known, _, _)| *known == name).ok_or_else(Problem::no_page)?;

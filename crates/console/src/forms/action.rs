@@ -1,4 +1,4 @@
-//! An action: a form that becomes one request to the API.
+//! Actions. Each is a form that results in one API request.
 
 use hyper::Method;
 use quartermaster_api::api::Needs;
@@ -16,22 +16,22 @@ use crate::url::Url;
 use crate::visit::Visit;
 
 pub(super) struct Action {
-    /// Its name in `/ui/do/`.
+    /// The action's name under `/ui/do/`.
     pub(super) id: &'static str,
     pub(super) title: &'static str,
     /// The label of the button that leads to it.
     pub(super) button: &'static str,
-    /// The id of the API's operation, which gives method, path and right. A variable of the path is the field of its
-    /// name, or else the subject.
+    /// The API operation id, which determines the method, path and right. A path parameter is taken from the field of the
+    /// same name, or else from the subject.
     pub(super) operation: &'static str,
     pub(super) subject: Subject,
     pub(super) fields: &'static [Field],
-    /// What it will do.
+    /// A description of the action's effect.
     pub(super) effect: &'static str,
     pub(super) confirm: Confirm,
-    /// Whether its preview also says what the last days would have been like.
+    /// True if the preview includes a replay of recent days.
     pub(super) replays: bool,
-    /// Makes the request's body of the subject's name and the fields.
+    /// Builds the request body from the subject's name and the fields.
     pub(super) body: fn(&str, Value) -> String,
     pub(super) then: Then,
 }
@@ -39,21 +39,21 @@ pub(super) struct Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirm {
     No,
-    /// It shows what would change, and is done when the same form is sent again.
+    /// Shows a preview, and applies the action when the same form is submitted again.
     Preview,
-    /// It cannot be undone: it shows what would change, and asks for the subject's name.
+    /// For irreversible actions: shows a preview and asks for the subject's name.
     Name,
 }
 
-/// What follows when it is done.
+/// What happens after the action succeeds.
 #[derive(Clone, Copy)]
 pub(super) enum Then {
     Screen,
     /// The subject's own page.
     Page(&'static str),
-    /// The answer's token is shown, once.
+    /// The token in the response is shown once.
     Token,
-    /// The answer is a file with this ending.
+    /// The response is downloaded as a file with this extension.
     Download(&'static str),
 }
 
@@ -88,7 +88,7 @@ impl Action {
         !self.route().reads()
     }
 
-    /// Whether it is taken only on the version that the form began with. A reservation is set whatever it was.
+    /// Returns true if the action applies only to the version that the form was opened with. Reservations are unconditional.
     pub(super) fn is_conditional(&self) -> bool {
         self.route().is_versioned && self.operation != "reserveSeats"
     }
@@ -98,7 +98,7 @@ impl Action {
         (!visit.may(right)).then_some(right)
     }
 
-    /// The request for a form. An edit has only the fields that were changed, so that it undoes nobody else's.
+    /// Builds the request. An edit includes only the changed fields, so that it does not undo another user's changes.
     pub(super) fn call(&self, subject: &str, values: &Values) -> Result<Call> {
         let route = self.route();
         let mut fields = Map::new();
@@ -125,7 +125,7 @@ impl Action {
     }
 }
 
-/// A short text that is the same for the same bytes.
+/// Returns a short hash of the bytes.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
     hex(&sha256(&[bytes])[..12])
 }

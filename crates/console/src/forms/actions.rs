@@ -1,4 +1,4 @@
-//! Every action of the console, by screen.
+//! The table of all console actions, grouped by screen.
 
 use quartermaster_api::fields::name;
 use serde_json::json;
@@ -29,29 +29,34 @@ const SLAVE: Subject = Subject::Item("slaves", name!(Slave.label));
 const USER: Subject = Subject::Item("users", name!(User.name));
 
 const NAME: Field = field("name", "Name", Kind::Name, "");
-const QUOTA: Field = field("quota", "Quota", Kind::Name, "A day, such as 500GB. MAX is what the other pools leave.");
-const SLAVES: Field =
-    field("slaves", "Slaves", Kind::Slaves, "A label or a GUID on each line. * takes all that no pool names.");
+const QUOTA: Field =
+    field("quota", "Quota", Kind::Name, "Per day, such as 500GB. MAX takes whatever the other pools leave.");
+const SLAVES: Field = field(
+    "slaves",
+    "Slaves",
+    Kind::Slaves,
+    "One label or GUID per line. * accepts all slaves that no other pool lists.",
+);
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
 const PASSWORD: Field = field(
     "password",
     "Password",
     Kind::Password,
-    "Leave it empty to get a one-time password, which the user replaces at the first sign-in.",
+    "Leave empty to generate a one-time password, which the user must change at first sign-in.",
 );
 const LICENSE_FILE: Field = field("text", "License file", Kind::Document, "");
 const TO_POOL: Field = field("name", "To pool", Kind::Pool, "");
-const MOVING: &str = "The next reports count in the new pool. What was used today stays where it was counted.";
+const MOVING: &str = "Future reports count against the new pool. Today's usage so far stays with the old one.";
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
 const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
-const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "A user on each line.");
+const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "One user per line.");
 const ONLY_SLAVE: Field =
-    field(name!(User.slave), "Reports only for", Kind::NameOrNull, "A slave's GUID. Empty: any slave.");
+    field(name!(User.slave), "Reports only for", Kind::NameOrNull, "A slave's GUID. Leave empty for any slave.");
 const ONLY_SOURCE: Field = field(
     name!(User.source),
-    "Watches only",
+    "Monitors only",
     Kind::NameOrNull,
-    "A source's name. Unless it has a slave, too, the user may then report no usage.",
+    "A source's name. The user then cannot report usage unless a slave is also set.",
 );
 
 pub(crate) const SEAT_RULES: &[Field] = &[
@@ -59,15 +64,15 @@ pub(crate) const SEAT_RULES: &[Field] = &[
         name!(SeatRules.allow),
         "Allowed",
         Kind::NamesOrNull,
-        "user:NAME or group:NAME on each line. Empty: everybody.",
+        "One user:NAME or group:NAME per line. Leave empty to allow everyone.",
     ),
-    field(name!(SeatRules.deny), "Denied", Kind::Names, "user:NAME or group:NAME on each line."),
-    field(name!(SeatRules.per_user), "Seats per user", Kind::NumberOrNull, "Empty: no limit."),
-    field(name!(SeatRules.per_address), "Seats per address", Kind::NumberOrNull, "Empty: no limit."),
-    field(name!(SeatRules.lease_ms), "Lease", Kind::Span, "How long a session lives without a heartbeat, such as 5m."),
-    field(name!(SeatRules.place_ms), "Place in the queue", Kind::Span, "How long it is kept without a heartbeat."),
-    field(name!(SeatRules.borrow_seats), "Seats to borrow", Kind::Number, ""),
-    field(name!(SeatRules.borrow_ms), "Longest borrow", Kind::Span, ""),
+    field(name!(SeatRules.deny), "Denied", Kind::Names, "One user:NAME or group:NAME per line."),
+    field(name!(SeatRules.per_user), "Seats per user", Kind::NumberOrNull, "Leave empty for no limit."),
+    field(name!(SeatRules.per_address), "Seats per address", Kind::NumberOrNull, "Leave empty for no limit."),
+    field(name!(SeatRules.lease_ms), "Lease", Kind::Span, "How long a session lasts without a heartbeat, such as 5m."),
+    field(name!(SeatRules.place_ms), "Queue lease", Kind::Span, "How long a queue entry lasts without a heartbeat."),
+    field(name!(SeatRules.borrow_seats), "Borrowable seats", Kind::Number, ""),
+    field(name!(SeatRules.borrow_ms), "Maximum borrow time", Kind::Span, ""),
 ];
 
 pub(crate) const SETTINGS: &[Field] = &[
@@ -102,8 +107,8 @@ pub(crate) const SETTINGS: &[Field] = &[
 const LICENSES: &[Action] = &[
     Action {
         fields: &[LICENSE_FILE],
-        effect: "A license in any of the known formats, signed with a trusted key. You see what it changes before \
-                 it is installed.",
+        effect: "Upload a license in any supported format, signed with a trusted key. You will see a preview before \
+             it is installed.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
@@ -112,8 +117,8 @@ const LICENSES: &[Action] = &[
     Action {
         subject: LICENSE,
         fields: &[LICENSE_FILE],
-        effect: "Choose the license that follows this one. You see what changes when it starts, and how the last \
-                 days would have been with it alone. The old one counts until it expires.",
+        effect: "Choose the license that replaces this one. The preview shows what changes when it starts, and how \
+             recent days would have looked with it alone. The old license stays valid until it expires.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
@@ -121,38 +126,38 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: LICENSE,
-        effect: "What it gives stops counting at once. Only its file can bring it back.",
+        effect: "The license stops counting immediately. You need its file to install it again.",
         confirm: Confirm::Name,
         replays: true,
         ..action("remove-license", "Remove license", "Remove", "removeLicense")
     },
     Action {
         subject: LICENSE,
-        effect: "It is removed, and can never be installed in this cluster again.",
+        effect: "The license is removed and can never be installed in this cluster again.",
         confirm: Confirm::Name,
         replays: true,
         ..action("revoke-license", "Revoke license", "Revoke", "revokeLicense")
     },
     Action {
         subject: LICENSE,
-        effect: "The document as it was installed.",
+        effect: "Downloads the license document exactly as it was installed.",
         then: Then::Download("license"),
         ..action("license-text", "Download license", "Download", "getLicenseText")
     },
     Action {
         subject: Subject::Item("groups", name!(Group.name)),
-        effect: "From now on, usage counts against the stacks and pools of this group alone.",
+        effect: "From now on, usage counts only against this group's stacks and pools.",
         confirm: Confirm::Preview,
         ..action("activate-group", "Activate group", "Activate", "activateGroup")
     },
     Action {
         fields: &[field("public_key", "Public key file", Kind::Document, ""), field("label", "Label", Kind::Line, "")],
-        effect: "Licenses that are signed with this key can be installed, and are valid.",
+        effect: "Licenses signed with this key become valid and can be installed.",
         ..action("trust-key", "Trust key", "Trust a key", "trustKey")
     },
     Action {
         subject: Subject::Item("keys", name!(Key.label)),
-        effect: "Every license that this key has signed stops counting at once.",
+        effect: "Every license signed with this key stops counting immediately.",
         confirm: Confirm::Name,
         ..action("distrust-key", "Distrust key", "Distrust", "distrustKey")
     },
@@ -167,7 +172,7 @@ const POOLS: &[Action] = &[
     Action {
         subject: Subject::Pool,
         fields: &[QUOTA, SLAVES, DESCRIPTION],
-        effect: "You see what changes before it is saved. A new quota holds for all of today.",
+        effect: "You will see a preview before saving. A new quota applies to the whole of today.",
         confirm: Confirm::Preview,
         replays: true,
         then: Then::Page("pool"),
@@ -175,7 +180,7 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: Subject::Pool,
-        effect: "Its slaves go to the pool that takes all others. Without such a pool they are in none.",
+        effect: "The pool's slaves move to the pool that accepts all slaves. If there is none, they have no pool.",
         confirm: Confirm::Name,
         replays: true,
         ..action("delete-pool", "Delete pool", "Delete", "deletePool")
@@ -190,7 +195,7 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
-        fields: &[field("moved", "Slaves", Kind::PoolSlaves, "The largest come first."), TO_POOL],
+        fields: &[field("moved", "Slaves", Kind::PoolSlaves, "Sorted by usage, highest first."), TO_POOL],
         effect: MOVING,
         body: |_, fields| json!({"slaves": fields["moved"]}).to_string(),
         then: Then::Page("pool"),
@@ -199,14 +204,14 @@ const POOLS: &[Action] = &[
     Action {
         subject: SLAVE,
         fields: &[field(name!(Slave.label), "Label", Kind::Name, "")],
-        effect: "Lists and messages call the slave by its label.",
+        effect: "Lists and messages show the slave by its label.",
         then: Then::Page("slave"),
         ..action("label-slave", "Label slave", "Label", "editSlave")
     },
     Action {
         subject: SLAVE,
-        effect: "The cluster forgets it, with its warnings and which of its reports were counted. Do this only for \
-                 a slave that will not come back.",
+        effect: "The cluster forgets the slave, its warnings and which of its reports were counted. Do this only for \
+             a slave that will not return.",
         confirm: Confirm::Name,
         ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
     },
@@ -214,7 +219,7 @@ const POOLS: &[Action] = &[
 
 const SOURCES: &[Action] = &[Action {
     subject: Subject::Item("sources", name!(Source.name)),
-    effect: "The cluster forgets it and its history. Take it out of its agent's settings first, or it comes back.",
+    effect: "The cluster forgets the source and its history. Remove it from its agent's settings first, or it will reappear.",
     confirm: Confirm::Name,
     ..action("forget-source", "Forget source", "Forget", "forgetSource")
 }];
@@ -228,11 +233,11 @@ const USAGE: &[Action] = &[Action {
             "short_excerpt",
             "Short excerpt",
             Kind::Flag,
-            "A smaller file. It cannot be checked against later positions.",
+            "Produces a smaller file, which cannot be checked against later positions.",
         ),
     ],
-    effect: "One signed file with what was owned and used on each day. Anybody with the cluster's ca.pem can \
-                 check it: quartermaster report verify FILE --ca ca.pem",
+    effect: "A signed file with the entitlements and usage of each day. Anyone with the cluster's ca.pem can \
+         verify it: quartermaster report verify FILE --ca ca.pem",
     then: Then::Download("report"),
     ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
 }];
@@ -246,7 +251,7 @@ const SEATS: &[Action] = &[
             Kind::Flag,
             "Its proof stays valid until it expires.",
         )],
-        effect: "The session ends at once, and its seat goes to the next in the queue.",
+        effect: "The session ends immediately, and its seat goes to the next client in the queue.",
         confirm: Confirm::Name,
         ..action("release-seat", "Release seat", "Release", "releaseSession")
     },
@@ -256,54 +261,54 @@ const SEATS: &[Action] = &[
             field("for", "For", Kind::Name, "user:NAME or group:NAME"),
             field("seats", "Seats", Kind::Number, "0 removes the reservation."),
         ],
-        effect: "Nobody else gets the seats that are reserved.",
+        effect: "Reserved seats are not available to anyone else.",
         then: Then::Page("seat-type"),
         ..action("reserve-seats", "Reserve seats", "Reserve", "reserveSeats")
     },
     Action {
         subject: Subject::SeatRules,
         fields: SEAT_RULES,
-        effect: "They hold for new requests. Seats that are held stay.",
+        effect: "The limits apply to new requests. Seats that are already held are not affected.",
         then: Then::Page("seat-type"),
         ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
     },
 ];
 
 const JOURNAL: &[Action] = &[Action {
-    effect: "Whoever keeps this file can tell later whether history was rewritten: quartermaster journal verify \
-                 --checkpoint FILE",
+    effect: "With this file you can later check that the journal was not rewritten: quartermaster journal verify \
+         --checkpoint FILE",
     then: Then::Download("position"),
     ..action("signed-position", "Download signed position", "Signed position", "signPosition")
 }];
 
 const CLUSTER: &[Action] = &[
     Action {
-        effect: "The file has everything that the cluster holds, password hashes too. Check it once it is saved: \
-                 quartermaster backup verify FILE --ca ca.pem",
+        effect: "The file contains all of the cluster's data, including password hashes. Verify it after saving: \
+             quartermaster backup verify FILE --ca ca.pem",
         then: Then::Download("backup"),
         ..action("back-up", "Download backup", "Back up now", "getBackup")
     },
     Action {
         subject: Subject::Member,
-        effect: "It becomes a voter, and counts for the majority from then on.",
+        effect: "The node becomes a voter and counts toward the majority.",
         ..action("promote-node", "Promote node", "Promote", "promote")
     },
     Action {
         subject: Subject::Member,
-        effect: "The leader hands over to this node. Writes wait for a moment.",
+        effect: "Leadership moves to this node. Writes pause briefly.",
         body: |node, _| json!({"node": node.parse::<u64>().ok()}).to_string(),
         ..action("hand-over", "Make leader", "Make leader", "transferLeader")
     },
     Action {
         subject: Subject::Member,
-        effect: "It leaves the cluster permanently. The machine can only come back with an empty disk and a new \
-                 ticket.",
+        effect: "The node leaves the cluster permanently. The machine can rejoin only as a new node with an empty \
+             disk.",
         confirm: Confirm::Name,
         ..action("remove-node", "Remove node", "Remove", "removeMember")
     },
     Action {
         subject: Subject::Cluster,
-        effect: "The cluster adopts the newest rules. No node can go back to an older version afterwards.",
+        effect: "The cluster adopts the newest rules. Nodes cannot be downgraded afterwards.",
         confirm: Confirm::Name,
         ..action("finalize", "Finalize upgrade", "Finalize upgrade", "upgradeRules")
     },
@@ -312,48 +317,48 @@ const CLUSTER: &[Action] = &[
 const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
-        effect: "You can only give rights that you have yourself.",
+        effect: "You can only grant rights that you have yourself.",
         ..action("create-user", "Create user", "New user", "createUser")
     },
     Action {
         subject: USER,
         fields: &[ROLES, ONLY_SLAVE, ONLY_SOURCE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
-        effect: "The change holds at once, also for tokens.",
+        effect: "The change takes effect immediately, including for existing tokens.",
         then: Then::Page("user"),
         ..action("edit-user", "Edit user", "Edit", "editUser")
     },
     Action {
         subject: USER,
         fields: &[PASSWORD],
-        effect: "This revokes the user's logins and lifts their lock-outs. API tokens stay.",
+        effect: "This revokes the user's logins and lifts their lockouts. API tokens remain valid.",
         then: Then::Page("user"),
         ..action("set-password", "Set password", "Set password", "setPassword")
     },
     Action {
         subject: USER,
-        effect: "The user can sign in again at once, from every address.",
+        effect: "The user can sign in again immediately, from any address.",
         then: Then::Page("user"),
         ..action("unlock-user", "Unlock user", "Unlock", "unlockUser")
     },
     Action {
         subject: USER,
-        effect: "The account is deleted, and its tokens are revoked. The journal keeps what it did.",
+        effect: "The account is deleted, and its tokens are revoked. Its actions remain in the journal.",
         confirm: Confirm::Name,
         ..action("delete-user", "Delete user", "Delete", "deleteUser")
     },
     Action {
         fields: &[
             field("label", "Label", Kind::Line, ""),
-            field("user", "User", Kind::NameOrNull, "Empty: yourself."),
+            field("user", "User", Kind::NameOrNull, "Leave empty for yourself."),
             field("ttl_ms", "Valid for", Kind::Span, "Such as 12h or 90d; 366d at most."),
         ],
-        effect: "A token has the rights of its user. It is shown once.",
+        effect: "A token has the rights of its user. It is shown only once.",
         then: Then::Token,
         ..action(super::token::ACTION, "Create token", "New token", "createToken")
     },
     Action {
         subject: Subject::Token,
-        effect: "Whatever uses this token is refused from now on.",
+        effect: "Requests with this token are rejected from now on.",
         confirm: Confirm::Name,
         ..action("revoke-token", "Revoke token", "Revoke", "deleteToken")
     },
@@ -366,31 +371,31 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: Subject::Item("roles", name!(Role.name)),
         fields: &[RIGHTS],
-        effect: "The change holds at once for everybody with this role.",
+        effect: "The change takes effect immediately for everyone with this role.",
         ..action("edit-role", "Edit role", "Edit", "putRole")
     },
     Action {
         subject: Subject::Item("roles", name!(Role.name)),
-        effect: "Only a role that nobody has can be deleted.",
+        effect: "Only a role that is not in use can be deleted.",
         confirm: Confirm::Name,
         ..action("delete-role", "Delete role", "Delete", "deleteRole")
     },
     Action {
         subject: Subject::New("user-groups"),
         fields: &[NAME, ROLES, MEMBERS],
-        effect: "Members have the group's roles besides their own.",
+        effect: "Members have the group's roles in addition to their own.",
         ..action("create-user-group", "Create group", "New group", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
-        effect: "Members have the group's roles besides their own.",
+        effect: "Members have the group's roles in addition to their own.",
         confirm: Confirm::Preview,
         ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
-        effect: "Its members stay, and lose the group's roles.",
+        effect: "The group's users are kept, but lose the group's roles.",
         confirm: Confirm::Name,
         ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
     },
@@ -401,13 +406,13 @@ const CHANGES_OF_SETTINGS: &[Action] = &[
         subject: Subject::Settings,
         confirm: Confirm::Preview,
         fields: SETTINGS,
-        effect: "They hold for the whole cluster. Write times as 30s, 15m, 12h or 7d.",
+        effect: "These settings apply to the whole cluster. Enter durations as 30s, 15m, 12h or 7d.",
         ..action("edit-settings", "Edit settings", "Edit", "changeSettings")
     },
     Action {
         subject: Subject::Policy,
         fields: &[field("choice", "Choice", Kind::Choice, "")],
-        effect: "A policy decides where a vendor's product and its documentation differ.",
+        effect: "A policy selects the behavior where a vendor's product and its documentation differ.",
         ..action("set-policy", "Set policy", "Change", "setPolicy")
     },
 ];

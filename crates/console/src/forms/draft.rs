@@ -1,4 +1,4 @@
-//! A form with what was typed so far: how it is sent, and the page that shows it.
+//! A form with its current input: validation, submission and rendering.
 
 use hyper::{Method, StatusCode};
 use quartermaster_api::api::error::ApiError;
@@ -20,9 +20,9 @@ use crate::url::Url;
 use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable};
 use crate::visit::Visit;
 
-/// The idempotency key: a form that is sent twice is done once.
+/// The idempotency key, so that a form that is submitted twice is applied once.
 pub(super) const KEY: &str = "_key";
-/// The version of the subject that the form began with.
+/// The subject's version when the form was opened.
 pub(super) const ETAG: &str = "_etag";
 pub(super) const REASON: &str = "_reason";
 /// The old password, when users set their own.
@@ -38,7 +38,7 @@ pub(super) struct Draft<'a> {
     action: &'static Action,
     current: Current,
     values: Values,
-    /// The slaves that were typed, and have never reported.
+    /// The entered slaves that have never reported.
     unknown_slaves: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ impl<'a> Draft<'a> {
             return Err(Problem::of(&visit.api.head, AuthError::Forbidden { needs }));
         }
         let current = match action.subject.load(visit).await {
-            // A double click on Delete: the subject is gone, and the key gives the first answer again.
+            // After a double click on Delete the subject is gone, but the key still returns the first response.
             Err(problem) if problem.status == StatusCode::NOT_FOUND && was_answered(visit, values.get(KEY)).await => {
                 Current { label: values.get(CONFIRMED).to_owned(), ..Current::default() }
             }
@@ -58,14 +58,14 @@ impl<'a> Draft<'a> {
         Ok(Draft { visit, screen, action, current, values, unknown_slaves: Vec::new() })
     }
 
-    /// A form that is filled with what holds now.
+    /// Opens a form filled with the current values.
     pub(super) async fn open(visit: &'a Visit) -> Result<Draft<'a>> {
         let mut draft = Draft::new(visit, Values::default()).await?;
         draft.rebase();
         Ok(draft)
     }
 
-    /// Puts what was typed on top of the subject as it is now.
+    /// Reapplies the user's input to the subject's current version.
     fn rebase(&mut self) {
         for field in self.action.fields {
             edits::rebase(field, &mut self.values, field.text(&self.current.values[field.name]));
@@ -91,7 +91,7 @@ impl<'a> Draft<'a> {
         self.action.fields.iter().find(|field| field.kind == kind)
     }
 
-    /// A slave that nobody knows may be a typing error, so it is shown first.
+    /// Returns true if a preview is required. An unknown slave may be a typo, so it always forces one.
     fn needs_preview(&self) -> bool {
         self.action.confirm == Confirm::Preview || !self.unknown_slaves.is_empty()
     }
@@ -110,7 +110,7 @@ impl<'a> Draft<'a> {
         self.visit.read_only().filter(|_| self.action.writes())
     }
 
-    /// Takes the action. `None` if its preview must be seen first.
+    /// Performs the action, or returns `None` if the preview must be shown first.
     pub(super) async fn send(&mut self) -> Result<Option<Response>> {
         if let Some(problem) = self.read_only() {
             return Err(problem);
@@ -122,23 +122,23 @@ impl<'a> Draft<'a> {
             return Ok(None);
         }
         if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
-            return Err(Problem::bad_input("the name does not match, so nothing was done"));
+            return Err(Problem::bad_input("the name does not match, so nothing was changed"));
         }
         if self.sets_own_password() {
-            self.check_own_password(OLD_PASSWORD, "the old password is wrong").await?;
+            self.check_own_password(OLD_PASSWORD, "the old password is incorrect").await?;
         }
         if self.creates_token() && token::needs_password(self.visit, &self.values) {
             if self.values.get(token::OWN_PASSWORD).is_empty() {
-                return Err(Problem::bad_input("an unrestricted token needs your password"));
+                return Err(Problem::bad_input("an unrestricted token requires your password"));
             }
-            self.check_own_password(token::OWN_PASSWORD, "your password is wrong").await?;
+            self.check_own_password(token::OWN_PASSWORD, "your password is incorrect").await?;
         }
         let api = &self.visit.api;
-        // before rules 7, nothing but this look keeps a new role or group from replacing an old one
+        // Before rules 7, only this check keeps a new role or group from replacing an existing one.
         if let (Subject::New(list), None) = (self.action.subject, &call.condition)
             && api.read(Url::api(list).join(self.values.get("name").trim())).await.is_ok()
         {
-            return Err(Problem::new(StatusCode::CONFLICT, "this name is taken: edit what has it, or choose another"));
+            return Err(Problem::new(StatusCode::CONFLICT, "this name is already in use; choose another name"));
         }
         let answer = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         Ok(Some(match one_time {
@@ -147,7 +147,7 @@ impl<'a> Draft<'a> {
         }))
     }
 
-    /// Fills in somebody else's password if it was left empty. A form that is sent twice gets the same one.
+    /// Generates a password for another user if none was entered. Submitting the form twice yields the same one.
     fn one_time_password(&mut self) -> Option<String> {
         let field = self.field(Kind::Password).filter(|_| !self.sets_own_password())?;
         if !self.values.get(field.name).is_empty() || self.values.get(KEY).is_empty() {
@@ -166,7 +166,7 @@ impl<'a> Draft<'a> {
         self.action.id == token::ACTION
     }
 
-    /// A browser that was left open must not be enough to take the account. A wrong password counts as a failed login.
+    /// An unattended browser must not be enough to take over the account. A wrong password counts as a failed login.
     async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
         let (api, user) = (&self.visit.api, self.visit.identity.username.clone());
         match check_password(&api.cx, &api.head, user, self.values.get(field).to_owned()).await {
@@ -179,7 +179,7 @@ impl<'a> Draft<'a> {
     fn secret_page(&self, title: &str, lead: &str, secret: String) -> Response {
         let section =
             Section::new("").block(Block::Secret(secret)).block(Block::Links(vec![Link::new("Done", self.back())]));
-        let page = Page::form(self.screen, title).lead(&format!("{lead} It is not shown again."));
+        let page = Page::form(self.screen, title).lead(&format!("{lead} It will not be shown again."));
         self.visit.show(Ok(page.section(section)))
     }
 
@@ -192,7 +192,7 @@ impl<'a> Draft<'a> {
             }
             Then::Token => self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&answer)?.token),
             Then::Download(ending) => {
-                // a signed position comes inside of JSON
+                // A signed position comes inside of JSON.
                 let position = (ending == "position").then(|| api::body::<SignedPosition>(&answer)).transpose()?;
                 let file = position.map_or(answer, |position| {
                     Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text)
@@ -210,7 +210,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The form, below its preview or the reason why it did not go through.
+    /// Renders the form below its preview or error.
     pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
         let (action, label) = (self.action, &self.current.label);
         let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
@@ -223,7 +223,7 @@ impl<'a> Draft<'a> {
             Some(problem) => Err(problem),
             None => self.preview().await,
         };
-        // with its old key, a form that was refused would get the same answer again
+        // With its old key, a refused form would get the same response again.
         if preview.as_ref().is_err_and(|problem| problem.record.is_some()) {
             self.values.set(KEY, "");
         }
@@ -242,20 +242,21 @@ impl<'a> Draft<'a> {
         page.section(Section::new("").block(self.form().await))
     }
 
-    /// Takes in what somebody else has changed since the form was opened. Says who it was, and what.
+    /// Merges in what another user has changed since the form was opened, and describes that change.
     async fn catch_up(&mut self) -> Result<(Notice, Option<Section>)> {
         self.current = self.action.subject.load(self.visit).await?;
         let fields = self.action.fields;
         let now: Vec<String> = fields.iter().map(|field| field.text(&self.current.values[field.name])).collect();
         let texts = fields.iter().zip(&now).map(|(field, now)| (field, [self.values.get(&field.before()), now]));
-        let theirs = edits::differences(texts).or("Nothing that this form shows.");
+        let theirs = edits::differences(texts).or("No fields of this form were changed.");
         self.rebase();
         let last = edits::last(self.visit).await;
         let who = last.as_ref().map_or("Somebody", |record| &record.actor);
-        let notice = Notice::new(Tone::Warning, format!("{who} changed this meanwhile, so nothing was done."));
+        let notice =
+            Notice::new(Tone::Warning, format!("{who} changed this in the meantime, so your change was not applied."));
         let notice = match fields {
-            [] => notice.more("Look at it again before you go on."),
-            _ => notice.more("The form now has that change, and what you typed. Check it, and send it again."),
+            [] => notice.more("Review it before you continue."),
+            _ => notice.more("The form now includes that change and your input. Review it and submit it again."),
         };
         let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {who}")).block(theirs));
         Ok(match last {
@@ -283,14 +284,14 @@ impl<'a> Draft<'a> {
         Ok(sections)
     }
 
-    /// What was typed, against what the form began with.
+    /// Shows how the input differs from the form's initial values.
     fn own_changes(&self, call: &Call) -> Section {
         let texts = |field: &'static Field| (field, [self.values.get(&field.before()), self.values.get(field.name)]);
-        let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have changed nothing.");
+        let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.");
         let unknown = (!self.unknown_slaves.is_empty()).then(|| {
             let text = format!("No slave has reported as {} yet.", edits::few(&self.unknown_slaves));
             Block::Notice(
-                Notice::new(Tone::Warning, text).more("Check the spelling, or go on if they are still to come."),
+                Notice::new(Tone::Warning, text).more("Check the spelling, or continue if they will report later."),
             )
         });
         let is_settings = self.action.subject == Subject::Settings;
@@ -312,10 +313,10 @@ impl<'a> Draft<'a> {
         if self.creates_token() {
             inputs.extend(token::inputs(self.visit, &self.values));
         }
-        // changes of members are Raft's own, and have no record for a reason
+        // Membership changes go through Raft directly, and have no record that could hold a reason.
         if action.writes() && action.subject != Subject::Member {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
-            inputs.push(Input { hint: "Optional. The journal keeps it.", ..reason });
+            inputs.push(Input { hint: "Optional. It is stored in the journal.", ..reason });
         }
         if action.confirm == Confirm::Name {
             let name =
@@ -331,7 +332,7 @@ impl<'a> Draft<'a> {
         Form {
             hidden: self.values.only(hidden).into_pairs(),
             is_dangerous: action.confirm == Confirm::Name,
-            // what was typed already can be sent again once there is a leader
+            // A form that was already submitted can be retried once there is a leader.
             is_disabled: self.read_only().is_some() && !self.was_sent(),
             cancel: Some(self.back()),
             ..Form::post(&self.visit.here(), inputs, if needs_preview { "Preview" } else { button })
@@ -339,13 +340,13 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Whether the cluster has answered a request of this user with this key.
+/// Returns true if the cluster has already processed a request by this user with this key.
 async fn was_answered(visit: &Visit, key: &str) -> bool {
     let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
     view.is_ok_and(|view| view.state.answered.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
 }
 
-/// Whether somebody typed a name as a page shows it.
+/// Returns true if the input matches a name as the page displays it.
 fn is_same_name(typed: &str, name: &str) -> bool {
     readable(typed).split_whitespace().eq(readable(name).split_whitespace())
 }

@@ -1,4 +1,4 @@
-//! How the texts of a form differ from those that it began with, and what to do when somebody else was faster.
+//! Compares a form's input with its initial values, and merges it with concurrent edits.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use crate::url::Url;
 use crate::view::{Cell, Table, grouped};
 use crate::visit::Visit;
 
-/// Most names that are shown as added, and as removed.
+/// Maximum number of names shown as added, and as removed.
 const NAMES: usize = 15;
 
-/// Among how many of the last records about something its last edit is sought.
+/// Number of an object's recent records that are searched for its last edit.
 const RECORDS: usize = 1_000;
 
-/// The commands that edit something with a version.
+/// The commands that edit a versioned object.
 const EDITS: [&str; 14] = [
     "create_pool",
     "edit_pool",
@@ -35,14 +35,14 @@ const EDITS: [&str; 14] = [
     "set_policy",
 ];
 
-/// The lines of a text that another lacks. A slave is the same under another label.
+/// Returns the lines of `text` that `other` lacks. Slaves are compared by GUID, ignoring their labels.
 fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
     let key = if field.kind == Kind::Slaves { slaves::id } else { str::trim };
     let other: BTreeSet<&str> = other.lines().map(key).chain([""]).collect();
     text.lines().filter(|line| !other.contains(key(line))).collect()
 }
 
-/// Some names, and how many more there are.
+/// Lists the first few names and counts the rest.
 pub(super) fn few(names: &[impl AsRef<str>]) -> String {
     let first: Vec<&str> = names.iter().take(NAMES).map(AsRef::as_ref).collect();
     match names.len() - first.len() {
@@ -51,7 +51,7 @@ pub(super) fn few(names: &[impl AsRef<str>]) -> String {
     }
 }
 
-/// A row for each field that differs between two texts of it. A list has what was added, and what was removed.
+/// Returns a row for each field whose two texts differ. For lists, it shows the added and removed lines.
 pub(super) fn differences<'a>(fields: impl Iterator<Item = (&'a Field, [&'a str; 2])>) -> Table {
     let mut rows = Vec::new();
     for (field, [before, after]) in fields {
@@ -76,7 +76,7 @@ pub(super) fn differences<'a>(fields: impl Iterator<Item = (&'a Field, [&'a str;
     Table::new(&["Field", "How", "What"], rows)
 }
 
-/// Puts what was typed into a field on top of its text of `now`. Where both changed one value, the typed one stays.
+/// Reapplies a field's input to its current text, `now`. If both changed the same value, the input wins.
 pub(super) fn rebase(field: &Field, values: &mut Values, now: String) {
     let (typed, before) = (values.get(field.name), values.get(&field.before()));
     let merged = if field.is_list() {
@@ -92,10 +92,10 @@ pub(super) fn rebase(field: &Field, values: &mut Values, now: String) {
     values.set(&field.before(), now);
 }
 
-/// The record of the last edit of what the form is about; `None` for those who may not read the journal.
+/// Returns the record of the subject's last edit, or `None` if the user may not read the journal.
 pub(super) async fn last(visit: &Visit) -> Option<JournalRecord> {
     let url = Url::api("journal").with("audit", true).with("outcome", "done").with("before", u64::MAX);
-    // the settings have no name
+    // The settings have no name.
     let url = match visit.param("name") {
         "" => url.with("kind", "change_settings"),
         name => url.with("object", name),

@@ -1,4 +1,4 @@
-//! A field of a form: from the API's JSON to a text that people edit, and back.
+//! Form fields, which convert between the API's JSON and editable text.
 
 use quartermaster_api::api::shown;
 use quartermaster_core::domain::cluster::policy::Policy;
@@ -14,13 +14,13 @@ use crate::url::Url;
 use crate::view::{Choice, Control, Input, glossary};
 use crate::visit::Visit;
 
-/// Most choices that a field offers.
+/// Maximum number of choices that a field offers.
 const CHOICES: usize = 1_000;
 /// The input in which a new password is typed once more.
 pub(super) const REPEATED: &str = "_repeated";
 
 pub(crate) struct Field {
-    /// Its name in the API.
+    /// The field's name in the API.
     pub(crate) name: &'static str,
     pub(crate) label: &'static str,
     pub(super) kind: Kind,
@@ -29,7 +29,7 @@ pub(crate) struct Field {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A line that must be given.
+    /// A required line of text.
     Name,
     /// A line; null if it is empty.
     NameOrNull,
@@ -69,14 +69,14 @@ pub(super) const fn field(name: &'static str, label: &'static str, kind: Kind, h
 }
 
 impl Field {
-    /// The name of the hidden field with the text that this one began with.
+    /// Returns the name of the hidden field that holds this field's initial text.
     pub(super) fn before(&self) -> String {
         format!("_before.{}", self.name)
     }
 
     pub(super) fn text(&self, value: &Value) -> String {
         match (self.kind, value.as_u64(), value.as_array()) {
-            // a field that only shares its name with one of the subject
+            // A field that only shares its name with one of the subject.
             (Kind::Pool, ..) => String::new(),
             (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
             (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
@@ -93,11 +93,11 @@ impl Field {
             Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull if text.is_empty() => Ok(Value::Null),
             Kind::Document if text.is_empty() => Err("choose a file, or paste its text".to_owned()),
             Kind::Document if is_private_key(text) => {
-                Err("this is a private key. Keep it secret, and give the file that ends in .pub".to_owned())
+                Err("this is a private key. Keep it secret, and upload the file that ends in .pub".to_owned())
             }
             Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
-            _ if text.is_empty() && self.is_required() => Err("this must be filled in".to_owned()),
-            Kind::Password if typed != values.get(REPEATED) => Err("the two differ".to_owned()),
+            _ if text.is_empty() && self.is_required() => Err("this field is required".to_owned()),
+            Kind::Password if typed != values.get(REPEATED) => Err("the passwords do not match".to_owned()),
             Kind::Password | Kind::Document => Ok(typed.into()),
             Kind::Name
             | Kind::NameOrNull
@@ -138,12 +138,12 @@ impl Field {
         )
     }
 
-    /// Whether its text is a set of lines.
+    /// Returns true if its text is a set of lines.
     pub(super) const fn is_list(&self) -> bool {
         matches!(self.kind, Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::Roles | Kind::Rights)
     }
 
-    /// Its inputs with what was typed. A password or a private key is never sent back to the browser.
+    /// Returns the field's inputs with their current values. Passwords and private keys are never sent back to the browser.
     pub(super) async fn inputs(&self, visit: &Visit, values: &Values) -> Vec<Input> {
         let input =
             |name, label, control| Input { is_required: self.is_required(), ..Input::new(name, label, control) };
@@ -160,7 +160,7 @@ impl Field {
                         hint: if is_own { "At least 8 characters." } else { self.hint },
                         ..secret(self.name, self.label)
                     },
-                    secret(REPEATED, "The password again"),
+                    secret(REPEATED, "Confirm password"),
                 ];
             }
             Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves => Control::Lines,
@@ -190,7 +190,7 @@ impl Field {
     }
 }
 
-/// A list of the API; `None` if it is too long to be offered, so that names must be typed.
+/// Fetches a list of choices, or returns `None` if it is too long to offer, in which case names must be typed.
 async fn choices<T: DeserializeOwned>(visit: &Visit, list: &'static str) -> Option<Vec<T>> {
     let page: Page<T> = visit.api.get(Url::api(list).with("limit", CHOICES)).await.ok()?;
     page.next.is_none().then_some(page.items)
@@ -200,7 +200,7 @@ fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {
     choices.map_or(Control::Lines, |choices| Control::Checkboxes(choices.iter().map(choice).collect()))
 }
 
-/// One of the pools that count now, with what it has used. With `any`, also none.
+/// Returns a select of the active pools with their usage. With `any`, it includes an "All" option.
 pub(crate) async fn pool_control(visit: &Visit, any: bool) -> Control {
     let all = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
     let pools = if all <= Some(CHOICES) { choices::<Pool>(visit, "pools").await } else { None };

@@ -1,4 +1,4 @@
-//! Forms under `/ui/do/`: opened, previewed, confirmed and sent. `actions.rs` is the table of all of them.
+//! The forms under `/ui/do/`: opening, previewing, confirming and submitting. `actions.rs` lists all of them.
 
 mod action;
 mod actions;
@@ -26,7 +26,7 @@ use super::url::Url;
 use super::view::{Link, Notice, Page, Tone, readable, sentence};
 use super::visit::Visit;
 
-/// The button that leads to an action, for those who may take it.
+/// Returns the button for an action, if the user may perform it.
 pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
     let (_, action) =
         actions::find(id).filter(|(_, action)| !visit.is_past() && action.missing_right(visit).is_none())?;
@@ -37,21 +37,21 @@ pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
     Some(link)
 }
 
-/// The note on the action that led to this page.
+/// Returns the success notice for the action that led to this page.
 pub(super) fn done(visit: &Visit) -> Option<Notice> {
     let (_, action) = actions::find(visit.param("done"))?;
-    // a link from somebody else must not claim it
+    // The seal keeps a crafted link from showing a false success notice.
     if visit.param("seal") != visit.seal(&[action.id, visit.param("record")]) {
         return None;
     }
     let notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
-    let notice = notice.more(format!("It holds on all nodes, as record {record}."));
+    let notice = notice.more(format!("The change was saved as record {record}."));
     let url = Url::page("record").with("name", record);
     Some(if visit.may(Right::ReadJournal) { notice.link("See the record", url) } else { notice })
 }
 
-/// What the sign-in form may carry of a form: the action's own fields, but no secret.
+/// Returns the values that the sign-in form may carry over: the action's own fields, without secrets.
 pub(super) fn carried(head: &Head, values: &Values) -> Values {
     let Some((_, action)) = asked_for(head) else { return Values::default() };
     let fields =
@@ -67,14 +67,14 @@ fn asked_for(head: &Head) -> Option<(&'static str, &'static Action)> {
     }
 }
 
-/// A new form, filled with what holds now.
+/// Opens a form filled with the current values.
 pub(super) async fn open(visit: &Visit) -> Result<Page> {
     Ok(Draft::open(visit).await?.page(None).await)
 }
 
-/// The form that an ended session had interrupted.
+/// Restores a form that was interrupted by an expired session.
 pub(super) async fn resume(visit: &Visit, values: Values) -> Result<Page> {
-    let notice = Notice::new(Tone::Info, "You are signed in again.").more("Check your form, and send it.");
+    let notice = Notice::new(Tone::Info, "You are signed in again.").more("Review the form and submit it.");
     Ok(Draft::new(visit, values).await?.page(None).await.notice(notice))
 }
 

@@ -1,4 +1,4 @@
-//! What an action would change: the API's dry run, and what the last days would have been like.
+//! Previews an action with the API's dry run and a replay of recent days.
 
 use quartermaster_api::fields::name;
 use quartermaster_core::domain::state::RULES_7;
@@ -11,7 +11,7 @@ use crate::screens::licenses;
 use crate::view::{Block, Cell, Notice, Section, Table, Tone, sentence, words};
 use crate::visit::Visit;
 
-/// How far back a change is tried.
+/// The period that a preview replays.
 const REPLAY: &str = "30d";
 
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
@@ -19,7 +19,7 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     let url = call.url.clone().with("dry_run", true).with("changes", true).with("replay", replay);
     let url = url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" });
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
-    // The reply has the fields of each of these that applies.
+    // The response contains the fields of whichever of these apply.
     let license =
         body(&response).ok().map(|license| Section::new("The license").block(licenses::facts(visit, &license)));
     let all = body::<DryRunChanges>(&response).ok().filter(|all| action.replays || !all.changes.is_empty());
@@ -28,7 +28,7 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     Ok([license, changes, replay].into_iter().flatten().collect())
 }
 
-/// What follows from a change of the settings that their values do not tell, and that cannot be undone.
+/// Returns warnings about irreversible effects of a settings change that its values do not reveal.
 pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block> {
     let asked: Value = serde_json::from_slice(&call.body).unwrap_or_default();
     let shrinks = |name: &str| asked[name].as_u64().is_some_and(|asked| Some(asked) < now[name].as_u64());
@@ -37,10 +37,11 @@ pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block>
             "Today still ends at {}. From then on, license days end at midnight in {zone}.",
             visit.clock.minute(visit.clock.calendar.ends.into())
         ),
-        _ => format!("If it is tomorrow in {zone}, the license day closes at once. That cannot be undone."),
+        _ => format!("If it is already tomorrow in {zone}, the license day closes immediately. This cannot be undone."),
     });
     let records = (shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes))).then(|| {
-        "Usage records beyond the new limit are dropped permanently, and with them the view of those days.".to_owned()
+        "Usage records beyond the new limit are deleted permanently, along with the historical view of those days."
+            .to_owned()
     });
     let backups =
         shrinks(name!(Settings.backup_keep)).then(|| "Older backups are deleted after the next one.".to_owned());
@@ -48,7 +49,7 @@ pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block>
 }
 
 fn changes(visit: &Visit, answer: &DryRunChanges) -> Section {
-    // the form itself says which slaves come and go
+    // The form already shows which slaves are added and removed.
     let rows =
         answer.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array()).map(|change| {
             let value = |value| Cell::field(&visit.clock, &change.field, value);
@@ -63,12 +64,16 @@ fn changes(visit: &Visit, answer: &DryRunChanges) -> Section {
         });
     let more = answer.more_changes;
     Section::new("What changes")
-        .block(Table::new(&["Of", "What", "Before", "After"], rows).or("No quota, seat, feature or state changes."))
+        .block(
+            Table::new(&["Object", "Property", "Before", "After"], rows)
+                .or("No quotas, seats, features or states change."),
+        )
         .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))
 }
 
 fn replayed(visit: &Visit, replay: &Replay) -> Section {
-    let over = |is_over| if is_over { Cell::badge(Tone::Bad, "over") } else { Cell::badge(Tone::Good, "within") };
+    let over =
+        |is_over| if is_over { Cell::badge(Tone::Bad, "over quota") } else { Cell::badge(Tone::Good, "within quota") };
     let rows = replay.days.iter().map(|day| {
         vec![
             Cell::text(day.day.to_string()),
@@ -79,8 +84,10 @@ fn replayed(visit: &Visit, replay: &Replay) -> Section {
         ]
     });
     let seats = &replay.seats;
-    Section::new(&format!("Had it held since {}", replay.from))
-        .block(Table::new(&["Day", "Of", "Used", "Was", "Would be"], rows).or("It would have put no day over a quota."))
+    Section::new(&format!("If this had applied since {}", replay.from))
+        .block(
+            Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows).or("No day would have exceeded a quota."),
+        )
         .blocks((!seats.is_empty()).then(|| Block::Table(Table::of_objects(&visit.clock, seats))))
-        .blocks(replay.notes.iter().map(|note| Block::text(sentence(note))))
+        .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
 }

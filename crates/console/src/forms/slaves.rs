@@ -1,4 +1,4 @@
-//! Slaves in forms. A line is `label / GUID`, or only one of the two; no GUID has a slash.
+//! Slave lists in forms. Each line is `label / GUID`, or just one of the two; a GUID never contains a slash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::url::Url;
 use crate::view::{Choice, Control};
 use crate::visit::Visit;
 
-/// Most slaves that a picker offers.
+/// Maximum number of slaves that a picker offers.
 const OFFERED: usize = 200;
-/// Most slaves that are looked up at once: as many as a pool can name.
+/// Maximum number of slaves in one lookup, which equals the most that a pool can list.
 const LOOKED_UP: usize = 10_000;
 
 fn line(id: &str, label: Option<&String>) -> String {
@@ -43,8 +43,8 @@ pub(super) async fn picker(visit: &Visit) -> Control {
     Control::Checkboxes(slaves.iter().map(choice).collect())
 }
 
-/// Completes the lines that are new since `before`: a label gets its GUID, and commas part names. Also returns the
-/// names that no slave has.
+/// Completes the lines that were added since `before`: splits them on commas, and resolves labels to GUIDs. Also returns
+/// the names that match no slave.
 pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<(String, Vec<String>)> {
     let old: BTreeSet<&str> = before.lines().chain(["*"]).collect();
     let all = typed.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -61,7 +61,7 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
     let find = |name: &str| match (by_id.get(&canonical(id(name))), by_label.get(name)) {
         (Some(slave), _) => Ok(Some(*slave)),
         (None, Some(all)) if all.len() > 1 => {
-            Err(Problem::bad_input(format!("{} slaves have the label {name}: write the GUID", all.len())))
+            Err(Problem::bad_input(format!("{} slaves have the label {name}; enter the GUID instead", all.len())))
         }
         (None, all) => Ok(all.map(|all| all[0])),
     };

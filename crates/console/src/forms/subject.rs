@@ -1,4 +1,4 @@
-//! What a form is about.
+//! The subject of a form: the object that it creates or changes.
 
 use chrono::Datelike as _;
 use hyper::StatusCode;
@@ -18,9 +18,9 @@ use crate::visit::Visit;
 pub(super) enum Subject {
     /// Nothing that exists yet.
     None,
-    /// The same, under a name that this list of the API must not have yet.
+    /// A new object whose name must not exist yet in this API list.
     New(&'static str),
-    /// An item of this list of the API, and the field with the name that people know it by.
+    /// An item of this API list, and the field with its display name.
     Item(&'static str, &'static str),
     Token,
     Seat,
@@ -35,16 +35,16 @@ pub(super) enum Subject {
     Year,
 }
 
-/// A subject as it is now.
+/// A subject's current state.
 #[derive(Default)]
 pub(super) struct Current {
-    /// What people call it.
+    /// The display name.
     pub(super) label: String,
-    /// What the form's fields begin with.
+    /// The initial values of the form's fields.
     pub(super) values: Value,
-    /// Its version; empty if it has none.
+    /// The subject's version, or empty if it has none.
     pub(super) etag: String,
-    /// What tells it from others like it; may be empty.
+    /// Details that distinguish it from similar objects; may be empty.
     pub(super) details: String,
 }
 
@@ -71,7 +71,7 @@ impl Subject {
             Subject::Member => {
                 let cluster: Cluster = api.get(Url::api("cluster")).await?;
                 let member = cluster.members.iter().find(|member| member.id.to_string() == visit.param("name"));
-                let gone = || Problem::new(StatusCode::NOT_FOUND, "this node is no member, or was removed");
+                let gone = || Problem::new(StatusCode::NOT_FOUND, "this node is not a member of the cluster");
                 (json!(member.ok_or_else(gone)?), name!(Member.name))
             }
             Subject::Cluster => (api.get(Url::api("cluster")).await?, name!(Cluster.name)),

@@ -1,4 +1,4 @@
-//! What is special about the form for a new token: the token is restricted, unless the user's password is given.
+//! The form for a new token. The token is restricted unless the user enters their password.
 
 use bytes::Bytes;
 use quartermaster_core::domain::state::RULES_8;
@@ -34,13 +34,13 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
     let password = Input::new(OWN_PASSWORD, "Your password", Control::Line("password"));
     vec![
         Input { hint: "Only an unrestricted token can create tokens, passwords, users and tickets.", ..choice },
-        Input { hint: "Needed only for an unrestricted token.", autocomplete: "current-password", ..password },
+        Input { hint: "Required only for an unrestricted token.", autocomplete: "current-password", ..password },
     ]
 }
 
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
     (visit.rules < RULES_8).then(|| {
         Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
-            .more("Restricted tokens need every node upgraded, and the upgrade finalized.")
+            .more("Restricted tokens are available once every node is upgraded and the upgrade is finalized.")
     })
 }

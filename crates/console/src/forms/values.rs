@@ -1,4 +1,4 @@
-//! What a browser sent in a form.
+//! Parses the values that a browser submits in a form.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,10 +11,10 @@ use quartermaster_types::text;
 
 use crate::api::{Problem, Result};
 
-/// Most fields of a form, with one for each checkbox.
+/// Maximum number of fields in a form. Each checkbox counts as one.
 const FIELDS: usize = 10_000;
 
-/// Texts by the names of their fields. Lines end with `\n`, and checkboxes of one name have a line each.
+/// Values by field name. Lines end with `\n`, and checkboxes with the same name get one line each.
 #[derive(Default)]
 pub(crate) struct Values(BTreeMap<String, String>);
 
@@ -27,15 +27,15 @@ impl Values {
         }
         let text = std::str::from_utf8(&body).ok().filter(|text| text.split('&').count() <= FIELDS);
         let mut values = Values::default();
-        for (name, value) in text.and_then(split_query).ok_or_else(|| Problem::bad_input("the form cannot be read"))? {
+        for (name, value) in text.and_then(split_query).ok_or_else(|| Problem::bad_input("cannot read the form"))? {
             values.add(name, &value);
         }
         Ok(values)
     }
 
-    /// A file takes the place of a text with the same name.
+    /// Parses a multipart body. An uploaded file replaces a text field with the same name.
     async fn multipart(body: Bytes, boundary: String) -> Result<Values> {
-        let unreadable = |error: multer::Error| Problem::bad_input(format!("the form cannot be read: {error}"));
+        let unreadable = |error: multer::Error| Problem::bad_input(format!("cannot read the form: {error}"));
         let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
         let (mut values, mut files) = (Values::default(), Values::default());
         for _ in 0..=FIELDS {
@@ -46,10 +46,10 @@ impl Values {
             let (name, is_file) = (part.name().unwrap_or_default().to_owned(), part.file_name().is_some());
             let bytes = part.bytes().await.map_err(unreadable)?;
             let text = text::decode(&bytes)
-                .map_err(|error| Problem::bad_input(format!("text is needed, and this is {error}")))?;
+                .map_err(|error| Problem::bad_input(format!("expected text, but the file is {error}")))?;
             if is_file { files.add(name, &text) } else { values.add(name, &text) }
         }
-        Err(Problem::bad_input(format!("a form has at most {FIELDS} fields")))
+        Err(Problem::bad_input(format!("a form can have at most {FIELDS} fields")))
     }
 
     fn add(&mut self, name: String, value: &str) {

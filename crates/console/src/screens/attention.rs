@@ -1,4 +1,4 @@
-//! What needs attention: the same list on Today and in the frame of every page.
+//! The list of items that need attention, shown on the Today screen and in the header of every page.
 
 use quartermaster_types::api::{AttentionItem, Severity, Topic};
 
@@ -6,13 +6,13 @@ use super::licenses;
 use crate::view::{Cell, Summary, Table, Tone, sentence};
 use crate::visit::Visit;
 
-pub(super) const HEADS: [&str; 3] = ["Level", "What", "Look at"];
+pub(super) const HEADS: [&str; 3] = ["Level", "Issue", "Details"];
 
 pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
     let badge = match items {
         [] => Cell::badge(Tone::Good, "Nothing needs attention"),
-        [one] => Cell::badge(tone(one.severity), "1 needs attention"),
-        [worst, ..] => Cell::badge(tone(worst.severity), &format!("{} need attention", items.len())),
+        [one] => Cell::badge(tone(one.severity), "1 item needs attention"),
+        [worst, ..] => Cell::badge(tone(worst.severity), &format!("{} items need attention", items.len())),
     };
     Summary { badge, list: (!items.is_empty()).then(|| table(visit, items)) }
 }
@@ -42,7 +42,7 @@ pub(super) fn level(severity: Severity) -> Cell {
     Cell::badge(tone(severity), word)
 }
 
-/// The page on which the next step is taken.
+/// Returns a link to the page for an item's next step.
 fn place(visit: &Visit, item: &AttentionItem) -> Cell {
     let screen = |title, page| Cell::text(title).link(visit.page(page));
     match (item.topic, item.name.as_deref()) {

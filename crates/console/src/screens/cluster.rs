@@ -1,4 +1,4 @@
-//! Cluster: does it take writes, and how many more nodes may fail?
+//! The Cluster screen: whether the cluster accepts writes, the state of each node, and how to recover from failures.
 
 use quartermaster_api::health;
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};
@@ -13,23 +13,23 @@ use crate::visit::Visit;
 const WITHOUT_MAJORITY: &[(&str, &str)] = &[
     ("Start the nodes that are down. Nothing is lost once a majority is back.", "systemctl start quartermaster"),
     (
-        "If they run, repair the network between their peer ports. Ask each node whom it hears.",
+        "If they are running, repair the network between their peer ports. Check which peers each node can reach.",
         "quartermaster status --addr URL",
     ),
     (
-        "Only if the majority is permanently lost: stop the node with the newest record, and rescue the cluster from it.",
+        "Only if the majority is permanently lost: stop the node with the newest record and rescue the cluster from it.",
         "quartermaster cluster rescue --data-dir /var/lib/quartermaster --operator-dir operator",
     ),
 ];
 
 const NODE_DOWN: &[(&str, &str)] = &[
-    ("Start the node. It catches up by itself, and nothing is lost meanwhile.", "systemctl start quartermaster"),
-    ("If it does not start, its log says why.", "journalctl --unit quartermaster --lines 50"),
-    ("If it runs, repair the network between the peer ports. Ask it whom it hears.", "quartermaster status --addr URL"),
+    ("Start the node. It catches up automatically, and no data is lost.", "systemctl start quartermaster"),
+    ("If it does not start, check its log.", "journalctl --unit quartermaster --lines 50"),
     (
-        "Only if its disk is lost: remove it, and join the machine again with a new ticket.",
-        "quartermaster cluster ticket --operator-dir operator --out ticket --host HOST",
+        "If it is running, repair the network between the peer ports. Check which peers it can reach.",
+        "quartermaster status --addr URL",
     ),
+    ("Only if its disk is lost: prepare a replacement node.", "quartermaster cluster prepare --help"),
 ];
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -41,8 +41,9 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     if visit.is_past() {
         let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
         let table = Block::Table(Table::new(&["Node", "API", "Peers"], rows));
-        page = page
-            .section(Section::new("Nodes").block(table).block(Block::Empty("The journal does not say who was up.")));
+        page = page.section(
+            Section::new("Nodes").block(table).block(Block::Empty("The journal does not record which nodes were up.")),
+        );
     } else {
         let own = visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster);
         let is_one_down = visit.age.is_none() && !members.iter().all(health::is_up);
@@ -70,14 +71,14 @@ fn notice(item: &AttentionItem) -> Notice {
 
 fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
     let voters = health::Voters::of(cluster);
-    let advice = if voters.all < 3 { "Three voters survive the loss of one" } else { "" };
+    let advice = if voters.all < 3 { "Three voters are needed to survive a failure" } else { "" };
     let backup = match cluster.backups.as_ref().and_then(|backups| backups.last_good.as_ref()) {
         None => Cell::badge(Tone::Warning, "none"),
         Some(backup) => visit.clock.relative(backup.ended).note(format!("Up to record {}", backup.seq)),
     };
     Block::tiles([
         (
-            "Takes writes",
+            "Accepts writes",
             if visit.age.is_none() { Cell::badge(Tone::Good, "yes") } else { Cell::badge(Tone::Bad, "no") },
         ),
         ("Voters up", Cell::text(format!("{} of {}", voters.up, voters.all))),
@@ -91,9 +92,9 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
     let rows = cluster.members.iter().map(|member: &Member| {
         let (role, actions): (_, &[&str]) = match member.role {
             _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
-            _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk hangs"), &["remove-node"]),
+            _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &["remove-node"]),
             MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
-            // without a majority, the last leader is none
+            // Without a majority, the last known leader no longer leads.
             _ if visit.age.is_some() => (Cell::badge(Tone::Warning, "voter"), &[]),
             MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &["remove-node"]),
             other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
@@ -111,5 +112,8 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
             Cell::links(visit.actions(actions, &member.id.to_string())),
         ]
     });
-    Block::Table(Table::new(&["Node", "Role", "Last heard", "Behind by", "Clock", "Version", "Disk", "Actions"], rows))
+    Block::Table(Table::new(
+        &["Node", "Role", "Last contact", "Behind by", "Clock", "Version", "Disk", "Actions"],
+        rows,
+    ))
 }

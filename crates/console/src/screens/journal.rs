@@ -1,4 +1,4 @@
-//! Journal: what happened, who did it, and why not?
+//! The Journal screen and the page of a single record, with its explanation.
 
 use quartermaster_api::api::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
@@ -11,10 +11,10 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, sentence, words};
 use crate::visit::Visit;
 
-pub(super) const HEADS: [&str; 6] = ["Record", "Time", "Who", "What", "Outcome", "Explanation"];
-/// Most events of one record that are shown.
+pub(super) const HEADS: [&str; 6] = ["Record", "Time", "User", "Action", "Outcome", "Explanation"];
+/// Maximum number of events shown for one record.
 const EVENTS: usize = 20;
-/// The field that says what kind of event it is.
+/// The JSON field that holds an event's type.
 const TAG: &str = "event";
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -24,14 +24,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         name: "journal",
         only: &[("audit", if has_bulk { "" } else { "true" })],
         filters: &[
-            Filter::Typed("search", "Who or what", "search"),
-            Filter::Typed("object", "All about the name", "text"),
+            Filter::Typed("search", "User or action", "search"),
+            Filter::Typed("object", "Object name", "text"),
             Filter::Choice("outcome", "Outcome", &["done", "refused", "repeated"]),
             Filter::Typed("from", "From", "datetime-local"),
             Filter::Typed("to", "To", "datetime-local"),
         ],
         heads: &HEADS,
-        empty: "Nothing has happened yet.",
+        empty: "The journal is empty.",
         ..List::default()
     };
     let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
@@ -64,14 +64,14 @@ pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
             visit.clock.time(record.time),
             Cell::text(&record.actor).note(origin(record).address),
             Cell::text(what(record)).note(about(record)),
-            outcome(record),
+            outcome(visit, record),
             Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
         ]
     };
     page.records.iter().rev().map(row).collect()
 }
 
-/// Where a record's request came from; empty if the record does not say.
+/// Returns the origin of a record's request, or an empty one if it was not recorded.
 fn origin(record: &JournalRecord) -> Origin {
     record.origin.clone().unwrap_or_default()
 }
@@ -80,7 +80,7 @@ fn about(record: &JournalRecord) -> &str {
     record.about.as_deref().unwrap_or_default()
 }
 
-/// What was done, as people call it.
+/// Returns a readable name for the record's command.
 fn what(record: &JournalRecord) -> String {
     match record.events.first() {
         Some(Event::TokenPut { token }) if token.kind == TokenKind::Session => "Sign-in".to_owned(),
@@ -88,20 +88,23 @@ fn what(record: &JournalRecord) -> String {
     }
 }
 
-fn outcome(record: &JournalRecord) -> Cell {
+fn outcome(visit: &Visit, record: &JournalRecord) -> Cell {
     let badge = |tone| Cell::badge(tone, record.outcome.as_str());
     match (&record.refusal, record.repeats) {
-        (Some(refusal), _) => badge(Tone::Bad).note(sentence(&for_people(refusal.refusal(), &refusal.message))),
-        (None, Some(first)) => badge(Tone::Info).note(format!("Answered by record {first}")),
+        (Some(refusal), _) => {
+            let message = for_people(refusal.refusal(), &refusal.message);
+            badge(Tone::Bad).note(sentence(&visit.clock.localize(&message)))
+        }
+        (None, Some(first)) => badge(Tone::Info).note(format!("Repeat of record {first}")),
         (None, None) => badge(Tone::Good).note(origin(record).reason),
     }
 }
 
 pub(super) async fn record(visit: &Visit) -> Result<Page> {
-    // A word could be another route of the journal, such as `digest`.
+    // Anything but a number could select another route of the journal, such as `digest`.
     let seq: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
     let url = Url::api("journal").join(&seq.to_string());
-    // a record stays longer than the state that explains it
+    // A record is retained longer than the state that explains it, so show it even if the explanation fails.
     let (record, why) =
         match visit.api.get::<JournalRecord>(url.clone().with("explain", true).with("plain", true)).await {
             Ok(mut record) => {
@@ -113,9 +116,9 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
     let (seq, origin) = (record.seq, origin(&record));
     let token = record.token_id.map(|id| id.to_string()).unwrap_or_default();
     let facts = [
-        ("Outcome", outcome(&record)),
+        ("Outcome", outcome(visit, &record)),
         ("Time", visit.clock.time(record.time)),
-        ("Who", Cell::text(&record.actor).note(format!("{} {token}", record.credential))),
+        ("User", Cell::text(&record.actor).note(format!("{} {token}", record.credential))),
         ("From", Cell::text(&origin.address).note(&origin.client)),
         ("Reason", Cell::text(&origin.reason)),
         ("Request", Cell::code(&origin.request_id)),
@@ -126,7 +129,7 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
         .lead(about(&record))
         .links((seq > 1).then(|| neighbor("Previous", seq - 1)))
         .links((seq < visit.api.cx.replica.status().applied_seq).then(|| neighbor("Next", seq + 1)))
-        .links([Link::new("Everything as of then", Url::page("").with("at", seq))])
+        .links([Link::new("View the cluster at this point", Url::page("").with("at", seq))])
         .section(Section::new("Request").half().block(Block::facts(facts)));
     page.is_live = false;
     let events = &record.events;
@@ -145,13 +148,13 @@ fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
     let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
     let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
     for (title, lines) in [("It would have passed if", &why.would_pass_if), ("Since then", &why.since)] {
-        // each line continues the title, and may begin with a name
+        // Each line continues the title, and may begin with a name.
         let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));
     }
     for (name, rows) in &why.then {
         let table = Table::of_objects(&visit.clock, rows);
-        sections.push(Section::new(&format!("{} at that moment", words(name))).block(table.or("None.")));
+        sections.push(Section::new(&format!("{} at that time", words(name))).block(table.or("None.")));
     }
     sections
 }

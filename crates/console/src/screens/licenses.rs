@@ -1,4 +1,4 @@
-//! Licenses: what do we own, until when, and does it count?
+//! The Licenses screen and the page of a single license, with license groups and issuer keys.
 
 use quartermaster_api::fields::{name, names};
 use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Term};
@@ -18,8 +18,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         title: "Installed",
         name: "licenses",
         filters: &[SEARCH, Filter::Choice("state", "State", LicenseState::WORDS)],
-        heads: &["License", "State", "Gives", "Ends", "Format"],
-        empty: "No license yet: slaves are counted, but nothing is allowed.",
+        heads: &["License", "State", "Grants", "Expires", "Format"],
+        empty: "No licenses yet. Usage is counted, but there is no quota.",
         ..List::default()
     };
     let licenses = licenses.section(visit, |license: &License| {
@@ -28,7 +28,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         vec![
             link(visit, name(license), &license.id).note(&license.owner),
             if is_idle { Cell::badge(Tone::Info, "valid").note("Its group is not active") } else { state(license) },
-            gives(license),
+            gives(visit, license),
             visit.clock.end(license.expires),
             Cell::text(words(&license.format)),
         ]
@@ -71,7 +71,9 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let license: License = visit.api.get(Url::api("licenses").join(visit.name()?)).await?;
     let (id, all) = (&license.id, json!(license));
     let field = |name: &str, value| (words(name), Cell::field(&visit.clock, name, value));
-    let origin = names!(License: format kind issue key created installed id).map(|name| field(name, &all[name]));
+    // The API's `issue` field identifies the series that all issues of a license share.
+    let origin = names!(License: format kind issue key created installed id)
+        .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &all[name]));
     let page = Page::new("licenses", name(&license))
         .links(visit.history(id))
         .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
@@ -90,9 +92,9 @@ pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
         ("Label", Cell::text(&license.label)),
         ("Owner", Cell::text(&license.owner)),
         ("State", state(license)),
-        ("Gives", gives(license)),
+        ("Grants", gives(visit, license)),
         ("Starts", visit.clock.time(license.starts)),
-        ("Ends", visit.clock.end(license.expires)),
+        ("Expires", visit.clock.end(license.expires)),
     ])
 }
 
@@ -104,26 +106,28 @@ fn name(license: &License) -> &str {
     if license.label.trim().is_empty() { &license.id } else { &license.label }
 }
 
-/// Whether it counts, and why not.
+/// Shows whether a license is valid, and if not, why.
 fn state(license: &License) -> Cell {
     let (tone, why) = match license.state {
         LicenseState::Valid => (Tone::Good, ""),
-        LicenseState::Expired => (Tone::Bad, "It is no longer valid"),
-        LicenseState::Untrusted => (Tone::Bad, "Its key is not trusted"),
-        LicenseState::NotYetValid => (Tone::Info, "It is valid from its start"),
+        LicenseState::Expired => (Tone::Bad, "No longer valid"),
+        LicenseState::Untrusted => (Tone::Bad, "Signing key is not trusted"),
+        LicenseState::NotYetValid => (Tone::Info, "Valid from its start date"),
         LicenseState::Other => (Tone::Warning, ""),
     };
     Cell::badge(tone, license.state.as_str()).note(why)
 }
 
-fn gives(license: &License) -> Cell {
+fn gives(visit: &Visit, license: &License) -> Cell {
     let gift = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::human(*quota_bytes))),
         Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
         Term::Level { level, limit } => Some(format!("{} {level}", limit.map_or("unlimited".to_owned(), grouped))),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),
-        Term::Program { releases_until: Some(until), .. } => Some(format!("releases until {}", until.0.date_naive())),
+        Term::Program { releases_until: Some(until), .. } => {
+            Some(format!("releases until {}", visit.clock.minute(*until)))
+        }
         _ => None,
     };
     Cell::text(license.terms.iter().filter_map(gift).collect::<Vec<_>>().join("; "))

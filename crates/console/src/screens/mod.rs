@@ -1,4 +1,4 @@
-//! The screens, each in a file with the pages of its single things.
+//! The console's screens. Each module has one screen and the detail pages that belong to it.
 
 pub(super) mod attention;
 mod cluster;
@@ -20,7 +20,7 @@ use super::api::{Problem, Result};
 use super::view::Page;
 use super::visit::Visit;
 
-/// Their paths below `/ui/`, and their titles.
+/// The path below `/ui/` and the title of each screen.
 const SCREENS: [(&str, &str); 10] = [
     ("", "Today"),
     ("licenses", "Licenses"),
@@ -34,7 +34,7 @@ const SCREENS: [(&str, &str); 10] = [
     ("settings", "Settings"),
 ];
 
-/// The screens that have something for this user.
+/// Returns the screens that this user may see.
 pub(super) fn open_to(visit: &Visit) -> impl Iterator<Item = (&'static str, &'static str)> {
     SCREENS.into_iter().filter(|(name, _)| match *name {
         "journal" => visit.may(Right::ReadJournal),

@@ -1,4 +1,4 @@
-//! People: who may do what?
+//! The People screen and the page of a single user: users, groups, roles and tokens.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{Rights, Role, Slave, Token, TokenKind, User, UserGroup};
@@ -14,7 +14,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let page = if visit.may(Right::ManageUsers) {
         page.section(users(visit).await).section(groups(visit).await)
     } else {
-        page.lead("Other users and their groups are shown with the right manage_users.")
+        page.lead("Viewing other users and their groups requires the manage_users right.")
     };
     let roles = if visit.may(Right::View) { Some(roles(visit).await) } else { None };
     Ok(page.section(roles).section(tokens(visit, "").await))
@@ -39,7 +39,7 @@ async fn users(visit: &Visit) -> Section {
 
 async fn groups(visit: &Visit) -> Section {
     let heads = &["Group", "Roles", "Members", "Actions"];
-    let empty = "A group gives roles and reserved seats to many users at once.";
+    let empty = "No groups yet. A group gives roles and reserved seats to several users at once.";
     let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
     let row = |group: &UserGroup| {
         let actions = visit.actions(&["edit-user-group", "delete-user-group"], &group.name);
@@ -62,14 +62,14 @@ async fn roles(visit: &Visit) -> Section {
     list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
 }
 
-/// The tokens of a user, or all that the reader may see.
+/// Lists the tokens of one user, or all visible tokens if `user` is empty.
 async fn tokens(visit: &Visit, user: &str) -> Section {
     let list = List {
         title: "Tokens",
         name: "tokens",
         only: &[("user", user)],
         filters: &[SEARCH],
-        heads: &["Token", "User", "Label", "Kind", "Made", "Last used", "Ends", "Actions"],
+        heads: &["Token", "User", "Label", "Kind", "Created", "Last used", "Expires", "Actions"],
         empty: "No tokens.",
         ..List::default()
     };
@@ -111,7 +111,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         ("Groups", Cell::names(&user.groups)),
         ("Rights", Cell::names(&rights.rights)),
         ("Reports only for", slave),
-        ("Watches only", Cell::text(user.source.as_deref().unwrap_or_default())),
+        ("Monitors only", Cell::text(user.source.as_deref().unwrap_or_default())),
         ("Created", visit.clock.time(user.created)),
     ];
     let products = rights
@@ -128,7 +128,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         .links(visit.actions(&["edit-user", "set-password", "delete-user"], name))
         .section(lock_outs)
         .section(Section::new("Account").half().block(Block::facts(facts)))
-        .section(Section::new("In each product's words").half().block(products))
+        .section(Section::new("Equivalent vendor permissions").half().block(products))
         .section(tokens(visit, name).await))
 }
 

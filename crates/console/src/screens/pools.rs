@@ -1,4 +1,4 @@
-//! Pools and slaves: who is over, and who belongs where?
+//! The Pools screen and the pages of a single pool or slave.
 
 use quartermaster_core::domain::state::RULES_7;
 use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
@@ -10,9 +10,9 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, joined};
 use crate::visit::Visit;
 
-/// Most stacks on a page.
+/// Maximum number of stacks on a page.
 const STACKS: usize = 1_000;
-/// Most days of a window that get a box.
+/// Maximum number of days that are drawn as boxes.
 const BOXES: u16 = 60;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -27,13 +27,13 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ]
     });
     let table =
-        Table::new(&["Stack", "Used today", "Violation at", "Pools"], rows).or("The active group has no license.");
+        Table::new(&["Stack", "Used today", "Violation after", "Pools"], rows).or("The active group has no license.");
     let pools = List {
         title: "Pools",
         name: "pools",
         filters: &[SEARCH, Filter::Typed("stack", "Stack", "text")],
         heads: &["Pool", "State", "Used today", "Days over", "Slaves"],
-        empty: "The first license brings one pool that takes everybody.",
+        empty: "No pools yet. Installing the first license creates a pool for all slaves.",
         ..List::default()
     };
     let pools = pools.section(visit, |pool: &Pool| {
@@ -59,7 +59,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     ];
     let is_kept = visit.rules >= RULES_7;
     let more = is_kept
-        .then(|| Link::new("Other periods, CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
+        .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
     let largest =
         async |by| if is_kept { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None };
     let (of_slaves, of_sourcetypes) = (largest("slave").await, largest("sourcetype").await);
@@ -84,11 +84,11 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         ("State", slave_state(&slave)),
         ("Pool", visit.named("pool", slave.pool.as_deref().unwrap_or_default())),
         ("Used today", Cell::bytes(slave.used_bytes)),
-        ("Not allowed today", Cell::bytes(slave.disallowed_bytes)),
+        ("Disallowed today", Cell::bytes(slave.disallowed_bytes)),
         ("Warnings", Cell::number(slave.warning_count).note(joined(&slave.warning_days))),
         ("First report", visit.clock.time(slave.first_report)),
         ("Last report", visit.clock.relative(slave.last_report)),
-        ("Features that are off", Cell::names(off)),
+        ("Disabled features", Cell::names(off)),
     ];
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
@@ -97,7 +97,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         .section(Section::new("Last 30 days").half().block(usage::of_slave(visit, id).await)))
 }
 
-/// The slaves of a pool, or all.
+/// Lists the slaves of one pool, or all slaves if `pool` is empty.
 async fn slaves(visit: &Visit, pool: &str) -> Section {
     let list = List {
         title: "Slaves",
@@ -105,7 +105,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         only: &[("pool", pool)],
         filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
         heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
-        empty: "Slaves appear with their first report.",
+        empty: "No slaves yet. A slave appears after its first report.",
         orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
         sorted_by: "-Used today",
     };
@@ -126,14 +126,14 @@ pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
     Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", STACKS)).await?.items)
 }
 
-/// What a pool has used of its quota.
+/// Shows a pool's usage against its quota.
 pub(super) fn used(pool: &Pool) -> Cell {
     Cell::volume(pool.used_bytes, pool.effective_quota_bytes)
 }
 
 fn state(pool: &Pool) -> Cell {
     if !pool.active {
-        Cell::badge(Tone::Info, "not active")
+        Cell::badge(Tone::Info, "inactive")
     } else if pool.in_violation {
         Cell::badge(Tone::Bad, "in violation")
     } else if pool.used_bytes > pool.effective_quota_bytes {
@@ -147,7 +147,7 @@ fn slave_state(slave: &Slave) -> Cell {
     match slave.state {
         SlaveState::Active => Cell::badge(Tone::Good, "active"),
         SlaveState::Violating => Cell::badge(Tone::Bad, "violating"),
-        SlaveState::Orphan => Cell::badge(Tone::Warning, "orphan").note("In no pool"),
+        SlaveState::Orphan => Cell::badge(Tone::Warning, "orphan").note("Not in any pool"),
         other => Cell::badge(Tone::Warning, other.as_str()),
     }
 }

@@ -1,4 +1,4 @@
-//! Seats: who has them, who waits, and are there enough?
+//! The Seats screen and the page of a seat type: holders, queue, history and limits.
 
 use quartermaster_api::fields::name;
 use quartermaster_core::domain::account::user::Right;
@@ -15,12 +15,13 @@ use crate::visit::Visit;
 
 pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Free", "Reserved", "Borrowed", "Workers"];
 pub(super) const NO_SEATS: &str = "No license grants seats.";
-/// How many of the last refusals are shown.
+/// Number of recent refusals that are shown.
 const REFUSALS: usize = 10;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
-    let frozen = Notice::new(Tone::Info, "No lease expires meanwhile.").more("Time passes only through a leader.");
+    let frozen =
+        Notice::new(Tone::Info, "Leases are paused.").more("They do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
@@ -76,25 +77,25 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations))))
 }
 
-/// Who holds a seat of a type, or of any, and who waits for one.
+/// Lists the holders and the queue of one seat type, or of all types if `seat_type` is empty.
 async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let list = List {
         title: if visit.may(Right::View) { "Holders and queue" } else { "Your seats" },
         name: "sessions",
         only: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
-        heads: &["User", "Type", "State", "From", "Since", "Last heard", "Ends", "Actions"],
+        heads: &["User", "Type", "State", "From", "Since", "Last heartbeat", "Expires", "Actions"],
         empty: if visit.may(Right::View) {
-            "Nobody holds a seat or waits for one."
+            "No seats are held or queued."
         } else {
-            "You hold no seat, and wait for none. Those of others are not shown."
+            "You have no held or queued seats. Other users' seats are not shown."
         },
         ..List::default()
     };
     let row = |seat: &Seat| {
         let state = match seat.state {
             SeatState::Waiting => {
-                Cell::badge(Tone::Warning, "waiting").note(format!("Place {}", seat.position.unwrap_or(0)))
+                Cell::badge(Tone::Warning, "waiting").note(format!("Position {}", seat.position.unwrap_or(0)))
             }
             SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Its proof is valid until it expires"),
             other => Cell::badge(Tone::Good, other.as_str()),
@@ -119,7 +120,6 @@ async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
     }
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
     let url = url.with("from", visit.clock.days_ago(usage::MONTH)).with("before", u64::MAX).with("limit", REFUSALS);
-    let table =
-        |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("Nobody was refused lately.");
-    Some(Section::new("Last refusals").block(visit.api.get(url).await.map(table)))
+    let table = |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("No recent refusals.");
+    Some(Section::new("Recent refusals").block(visit.api.get(url).await.map(table)))
 }

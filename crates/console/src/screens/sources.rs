@@ -1,4 +1,4 @@
-//! Sources: which licenses do other servers have, how much of them is used, and until when?
+//! The Sources screen: the licenses of other license servers, with their usage and expiry.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +12,15 @@ use crate::url::Url;
 use crate::view::{Bar, Block, Cell, Chart, Page, Section, Table, Tone, Unit, joined, words};
 use crate::visit::Visit;
 
-/// How many days a chart shows.
+/// Number of days in a chart.
 const DAYS: u16 = 30;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let licenses = List {
         title: "Licenses",
         name: "source-licenses",
-        heads: &["License", "Sources", "Gives", "In use", "Expires"],
-        empty: "No license of another server is known.",
+        heads: &["License", "Sources", "Grants", "In use", "Expires"],
+        empty: "No licenses from other servers are known.",
         sorted_by: "Expires",
         ..List::default()
     };
@@ -37,14 +37,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         name: "sources",
         filters: &[SEARCH],
         heads: &["Source", "Product", "State", "Last read"],
-        empty: "None yet. An agent with a [[source]] in its settings reads Splunk, Elasticsearch or Redis Enterprise.",
+        empty: "No sources yet. Add a [[source]] to an agent's settings to monitor Splunk, Elasticsearch or Redis Enterprise.",
         ..List::default()
     };
     let sources = sources.section(visit, |source: &Source| {
         let product = Cell::text(words(source.kind.as_str()));
         vec![visit.named("source", &source.name), product, state(source), visit.clock.relative(source.read_at)]
     });
-    let lead = "What other license servers say about themselves. It grants nothing here.";
+    let lead = "Licenses and usage reported by other license servers. They grant nothing in this cluster.";
     Ok(Page::new("sources", "Sources").lead(lead).section(licenses.await).section(sources.await))
 }
 
@@ -72,13 +72,13 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         .links(visit.actions(&["forget-source"], &source.name))
         .section(Section::new("Source").half().block(facts))
         .section(
-            Section::new("Licenses").half().block(Table::new(&["License", "Gives", "Expires"], licenses).or("None.")),
+            Section::new("Licenses").half().block(Table::new(&["License", "Grants", "Expires"], licenses).or("None.")),
         )
         .section(history)
         .section(Section::new("Meters").block(Table::new(&["Meter", "In use", "Read"], meters).or("None."))))
 }
 
-/// Days without a reading have no bar, and no row.
+/// Charts a meter's daily values. Days without a reading are omitted.
 async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
     let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", visit.clock.days_ago(DAYS - 1))).await?;
@@ -87,11 +87,11 @@ async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Sec
         parts: vec![one.used],
         limit: one.limit,
     };
-    let (unit, title) = if meter.daily { (Unit::Bytes, "Used at least") } else { (Unit::Seats, "Highest of each day") };
+    let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, "Daily peak") };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
-    let section = Section::new(&format!("{}: the days that were read", meter.name));
+    let section = Section::new(&format!("{}: days with readings", meter.name));
     Ok(if bars.is_empty() {
-        section.block(Block::text("It was not read in the last 30 days."))
+        section.block(Block::text("There were no readings in the last 30 days."))
     } else {
         section.block(Block::Chart(Chart::new(title, unit, &[&meter.name], &bars)))
     })
@@ -109,7 +109,7 @@ fn gives(license: &SourceLicense) -> Cell {
 
 fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {
     match (used, limit) {
-        (None, _) => Cell::text("not known"),
+        (None, _) => Cell::text("unknown"),
         (Some(used), None) => Cell::text(amount_text(used, unit)),
         (Some(used), Some(limit)) if unit == "bytes" => Cell::volume(used, limit),
         (Some(used), Some(limit)) => Cell::share(used, limit),

@@ -1,4 +1,4 @@
-//! Today: is anything wrong, and what first?
+//! The Today screen: an overview of usage and of everything that needs attention.
 
 use std::cmp::Reverse;
 
@@ -13,11 +13,11 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Link, Notice, Page, Section, Step, Table, Tone, sentence};
 use crate::visit::Visit;
 
-/// Rows of each short list.
+/// Number of rows in each short list.
 const FEW: usize = 5;
-/// How far back a first seat is looked for, in days.
+/// Number of days of history that are searched to find out whether a seat was ever taken.
 const YEAR: u16 = 365;
-/// Most seat types among which the scarcest are sought.
+/// Maximum number of seat types that are searched for the scarcest ones.
 const SEAT_TYPES: usize = 1_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -60,11 +60,11 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     if items.is_empty() {
         return Some(Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention."))));
     }
-    let section = Section::new("Needs attention").links([Link::new("All messages", visit.page("messages"))]);
+    let section = Section::new("Needs attention").links([Link::new("Show all", visit.page("messages"))]);
     Some(section.block(Block::Table(attention::table(visit, items))))
 }
 
-/// The way from a new cluster to its first use, until that has come.
+/// Returns a checklist for a new cluster, until a slave has reported or a seat has been taken.
 async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<Option<Section>> {
     if slaves > 0 {
         return Ok(None);
@@ -96,7 +96,7 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
     ];
     steps.extend(
         (!seats.is_empty())
-            .then(|| step("Or run a program under a seat.", "quartermaster seat run TYPE -- sleep 60", false)),
+            .then(|| step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60", false)),
     );
     let next: &[&str] = match (has_key, has_license) {
         (false, _) => &["trust-key"],
@@ -123,7 +123,7 @@ fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
 
 async fn forecast(visit: &Visit) -> Result<Block> {
     if visit.age.is_some() && !visit.is_past() {
-        return Ok(Block::Empty("There is no forecast while no reports come in."));
+        return Ok(Block::Empty("There is no forecast while the cluster cannot accept reports."));
     }
     let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
     let rows = forecast.items.iter().take(2 * FEW).map(|item| {
@@ -136,12 +136,13 @@ async fn forecast(visit: &Visit) -> Result<Block> {
         };
         vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
     });
-    Ok(Table::new(&["Runs out", "What", "Look at"], rows).or("At the present pace, nothing runs out."))
+    Ok(Table::new(&["Runs out", "Forecast", "Details"], rows).or("Nothing will run out at the current rate."))
 }
 
+/// Shows the items of the "Needs attention" card, followed by all the messages that the card summarizes.
 pub(super) async fn messages(visit: &Visit) -> Result<Page> {
     let list = List {
-        title: "Messages",
+        title: "All license, pool and slave messages",
         name: "messages",
         only: &[("plain", "true")],
         filters: &[Filter::Choice("severity", "Level", &["ERROR", "WARN", "INFO"])],
@@ -150,5 +151,9 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
         ..List::default()
     };
     let section = list.section(visit, |message| message_row(visit, message)).await;
-    Ok(Page::new("", "All messages").lead("A message goes when its cause goes.").section(section))
+    let items = visit.attention.iter().map(|items| attention::table(visit, items).or("Nothing needs attention."));
+    Ok(Page::new("", "Needs attention")
+        .lead("An item disappears when its cause is resolved.")
+        .section(Section::new("Summary").blocks(items))
+        .section(section))
 }

@@ -1,4 +1,4 @@
-//! Who used most on a day, beside what is usual for them.
+//! The table of a day's top users, compared with their usual usage.
 
 use quartermaster_types::api::{Date, UsageTop, UsageTopRow};
 
@@ -8,10 +8,10 @@ use crate::view::{Block, Cell, Control, Form, Input, Link, Section, Table};
 use crate::visit::Visit;
 
 const ROWS: usize = 10;
-/// How many of the last days with a warning get a link.
+/// Maximum number of recent days with a warning that get a link.
 const DAYS_OVER: usize = 10;
 
-/// The largest of one dimension: in a pool unless that is empty, on a day or else today.
+/// Lists the top users in one dimension. An empty `pool` means all pools, and an empty `day` means today.
 pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &str) -> Section {
     let (head, title) = usage::head_and_title(by);
     let url = Url::api("usage/top").with("by", by).with("pool", pool).with("day", day).with("limit", ROWS);
@@ -31,19 +31,20 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
     };
     let heads = [head, "Used", "Average", "Highest", "Change"];
     let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
-    let mut section = Section::new(title).block(table.or("Nothing was reported on this day."));
+    let mut section = Section::new(title).block(table.or("No usage was reported on this day."));
     section.note = if top.day == visit.clock.days_ago(0) { "today".to_owned() } else { top.day.to_string() };
     section
 }
 
-/// Chooses the day: any, or one on which the pool was over.
+/// Returns the day picker, with shortcuts to the days on which the pool exceeded its quota.
 pub(super) fn days(visit: &Visit, over: &[Date]) -> Section {
     let today = visit.clock.days_ago(0).to_string();
     let chosen = Some(visit.param("day")).filter(|day| !day.is_empty()).unwrap_or(&today);
     let form = Form::get(visit.here(), vec![Input::new("day", "Day", Control::Line("date")).value(chosen)], "Show");
     let link = |day: &Date| Link::new(day.to_string(), visit.here().with("day", day));
     let links: Vec<Link> = over.iter().rev().take(DAYS_OVER).map(link).collect();
-    let mut section = Section::new("Who used it?");
-    section.note = if links.is_empty() { "" } else { "The buttons are days on which it was over." }.to_owned();
+    let mut section = Section::new("Top users");
+    section.note =
+        if links.is_empty() { "" } else { "The buttons select days on which the pool exceeded its quota." }.to_owned();
     section.links(links).block(Block::Form(form))
 }

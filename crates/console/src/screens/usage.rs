@@ -1,4 +1,4 @@
-//! Usage: who grew? Also the charts of volume on other pages.
+//! The Usage screen, and the volume charts that other pages embed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,23 +16,23 @@ use crate::view::{
 use crate::visit::Visit;
 
 const DIMENSIONS: [&str; 7] = ["pool", "stack", "slave", "sourcetype", "host", "source", "index"];
-/// Those that are kept for each pool.
+/// The dimensions that are recorded per pool.
 const IN_POOLS: [&str; 2] = ["sourcetype", "slave"];
-/// The API's name for what it does not keep by name.
+/// The API's name for usage that is not tracked individually.
 const OTHER: &str = "(other)";
-/// What stands for the empty name.
+/// The label for an empty name.
 const NO_NAME: &str = "(none given)";
-/// How many hours a chart has.
+/// Number of hours in a chart.
 const HOURS: u64 = 48;
-/// How many days before today a chart begins.
+/// Number of days before today at which a chart starts.
 pub(super) const MONTH: u16 = 29;
-/// Names with a color of their own.
+/// Maximum number of names with their own color.
 const SERIES: usize = 5;
-/// Names that are read of each day. A smaller one counts among the others on that day.
+/// Maximum number of names that are fetched per day. Smaller ones are counted under "All others" for that day.
 const NAMES: usize = 50;
-/// Rows of the tables.
+/// Number of rows in the tables.
 const LARGEST: usize = 10;
-const NO_USAGE: &str = "Nothing was reported in this time.";
+const NO_USAGE: &str = "No usage was reported in this period.";
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let pool = visit.param("pool").trim();
@@ -57,8 +57,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
     let chart = split(&history, &quotas(visit, &history, pool).await?);
-    let open =
-        Notice::new(Tone::Warning, "Today is not complete.").more("Slaves keep their reports until there is a leader.");
+    let open = Notice::new(Tone::Warning, "Today's usage is incomplete.")
+        .more("Slaves keep their reports until there is a leader.");
     let csv = Link::new("CSV", query(visit.page("export/usage.csv")));
     Ok(page
         .notice(visit.age.map(|_| open))
@@ -68,7 +68,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(Section::new("Last 48 hours").block(hours(visit).await)))
 }
 
-/// What one name of a dimension is called, and the largest of them.
+/// Returns the column heading and the table title for a dimension.
 pub(super) fn head_and_title(by: &str) -> (&'static str, &'static str) {
     match by {
         "pool" => ("Pool", "Largest pools"),
@@ -81,8 +81,8 @@ pub(super) fn head_and_title(by: &str) -> (&'static str, &'static str) {
     }
 }
 
-/// The quota on each day of a history: of a pool, or of the stacks that are active or were used. Of a day without
-/// usage, none is kept.
+/// Returns the daily quota of a pool, or of all stacks that are active or were used. Days without usage have no recorded
+/// quota.
 async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, u64>> {
     let url = Url::api("usage/days").with("from", history.from).with("to", history.to);
     let url = if pool.is_empty() { url.with("by", "stack") } else { url.with("name", pool) };
@@ -93,13 +93,13 @@ async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTr
     Ok(days.map(|day| (day.day, sum(day.rows.iter().filter(counts).filter_map(|row| row.quota_bytes)))).collect())
 }
 
-/// Says from when there are numbers: no bar looks the same as a bar of nothing.
+/// Says when the data starts, because a missing bar looks the same as a day without usage.
 fn forgotten(history: &UsageHistory) -> Option<Block> {
     let kept = history.kept_from.filter(|kept| *kept > history.from)?;
-    Some(Block::text(format!("Numbers by {} begin on {kept}.", history.by)))
+    Some(Block::text(format!("Usage by {} is available from {kept}.", history.by)))
 }
 
-/// Each day by the largest names of the period, against its quota.
+/// Charts daily usage against the quota, split by the largest names of the period.
 fn split(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
     let mut sums: BTreeMap<&str, (u128, &str)> = BTreeMap::new();
     for row in history.days.iter().flat_map(|day| &day.rows).filter(|row| row.used_bytes > 0 && row.name != OTHER) {
@@ -179,7 +179,7 @@ fn volume_chart(title: &'static str, series: &[&str], bars: &[Bar]) -> Block {
     if is_empty { Block::Empty(NO_USAGE) } else { Block::Chart(Chart::new(title, Unit::Bytes, series, bars)) }
 }
 
-/// The last closed day of the period, against the same weekday before it.
+/// Compares the last closed day of the period with the same weekday a week earlier.
 async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Section {
     let url = Url::api("usage/changes").with("by", by).with("pool", pool).with("limit", LARGEST);
     let mut section = Section::new("Largest changes");
@@ -187,17 +187,17 @@ async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Secti
         Ok(changes) => changes,
         Err(problem) => return section.block(Block::text(sentence(&problem.message))),
     };
-    section.note = format!("{} against {}", changes.day, &changes.against);
+    section.note = format!("{} compared with {}", changes.day, &changes.against);
     let rows = changes.rows.iter().map(|row| {
         let (before, used) = (row.before_bytes, row.used_bytes);
         let name = name(visit, by, &row.name, row.label.as_deref());
         vec![name, Cell::bytes(before), Cell::bytes(used), Cell::change(before, used)]
     });
-    let heads = [head_and_title(by).0, "A week before", "That day", "Change"];
+    let heads = [head_and_title(by).0, "A week earlier", "That day", "Change"];
     section.block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))
 }
 
-/// A name of a dimension, which leads to its page if it has one.
+/// Shows a name of a dimension, linked to its page if it has one.
 pub(super) fn name(visit: &Visit, by: &'static str, name: &str, label: Option<&str>) -> Cell {
     match (by, name) {
         (_, "") => Cell::text(NO_NAME),

@@ -1,4 +1,4 @@
-//! One value on a page: a text, a number, a state, a meter or some buttons.
+//! Cells, each of which displays one value: text, a number, a state, a meter or buttons.
 
 use askama::Template;
 use quartermaster_api::fields::name;
@@ -11,12 +11,12 @@ use super::Clock;
 use crate::api::plain;
 use crate::url::Url;
 
-/// Most characters of one text on a page. Exports have all.
+/// Maximum length of a text on a page. Exports are not truncated.
 const TEXT_CHARS: usize = 1_000;
-/// From how many percent a meter warns.
+/// The percentage at which a meter turns to a warning.
 const NEARLY_FULL: u128 = 80;
 
-/// How good something is. It sets a color and a symbol, and always comes with words.
+/// The severity of a state. It selects a color and a symbol, and is always accompanied by text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
     #[default]
@@ -43,10 +43,10 @@ impl Tone {
 pub(crate) struct Link {
     pub(super) label: String,
     pub(crate) url: Url,
-    /// What it acts on, for those who hear it without its row.
+    /// The object that the button acts on, for screen readers.
     pub(crate) about: String,
     pub(crate) is_dangerous: bool,
-    /// Why it cannot be used now.
+    /// The reason why the button is disabled.
     pub(crate) disabled: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Cell {
     note: String,
     url: Option<Url>,
     look: Look,
-    /// What it is sorted by, before its text.
+    /// The sort key, which takes precedence over the text.
     amount: Option<i128>,
 }
 
@@ -78,7 +78,7 @@ enum Look {
     Code,
     Time,
     Badge(Tone),
-    /// A bar that is so many percent full.
+    /// A bar filled to this percentage.
     Meter(u128, Tone),
     /// Days, and whether each has a warning.
     Days(Vec<(String, bool)>),
@@ -112,14 +112,14 @@ impl Cell {
         Cell { exact: format!("{} bytes", grouped(bytes)), ..Cell::figure(quantity::human(bytes)) }.amount(bytes)
     }
 
-    /// By how much a volume rose or fell.
+    /// Shows the change between two volumes.
     pub(crate) fn change(before: u64, now: u64) -> Cell {
         let sign = if now < before { '−' } else { '+' };
         Cell::figure(format!("{sign}{}", quantity::human(now.abs_diff(before))))
             .amount(i128::from(now) - i128::from(before))
     }
 
-    /// A volume, and how many thousandths of the whole it is.
+    /// Shows a volume with its share of the total, in thousandths.
     pub(crate) fn part(bytes: u64, permille: u64) -> Cell {
         let percent = (permille + 5) / 10;
         let text = format!("{} · {percent}%", quantity::human(bytes));
@@ -147,13 +147,13 @@ impl Cell {
         Cell { look: Look::Badge(tone), ..Cell::text(words(text)) }
     }
 
-    /// So many bytes of a quota.
+    /// Shows used bytes against a quota.
     pub(crate) fn volume(used: u64, quota: u64) -> Cell {
         let exact = format!("{} of {} bytes", grouped(used), grouped(quota));
         Cell { exact, ..Cell::meter(used, quota, quantity::human) }
     }
 
-    /// So many things of all.
+    /// Shows a count against a total.
     pub(crate) fn share(used: u64, all: u64) -> Cell {
         Cell::meter(used, all, grouped)
     }
@@ -181,7 +181,7 @@ impl Cell {
         Cell { look: Look::Links(links), ..Cell::default() }
     }
 
-    /// Any field of the API. Its name tells its unit.
+    /// Shows any API field, inferring its unit from its name.
     pub(crate) fn field(clock: &Clock, name: &str, value: &Value) -> Cell {
         match (value, value.as_u64()) {
             (_, Some(bytes)) if name.ends_with("bytes") => Cell::bytes(bytes),
@@ -219,7 +219,7 @@ impl Cell {
     }
 }
 
-/// A text that can neither fill the page, nor turn the words after it around.
+/// Truncates text and neutralizes characters that would change the direction of the text after it.
 pub(crate) fn readable(text: &str) -> String {
     let is_control = |c: char| {
         matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') || (c.is_control() && !c.is_whitespace())
@@ -240,12 +240,12 @@ pub(crate) fn grouped(number: u64) -> String {
     if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
 }
 
-/// A name of the API in words: `quota_bytes` is "Quota", `not_yet_valid` is "Not yet valid".
+/// Converts an API name to words: `quota_bytes` becomes "Quota", and `not_yet_valid` becomes "Not yet valid".
 pub(crate) fn words(name: &str) -> String {
     capitalized(&name.trim_end_matches("_bytes").trim_end_matches("_ms").replace('_', " "))
 }
 
-/// A message of the API as a sentence.
+/// Converts an API message to a sentence.
 pub(crate) fn sentence(text: &str) -> String {
     if text.is_empty() || text.ends_with('.') { capitalized(text) } else { capitalized(text) + "." }
 }

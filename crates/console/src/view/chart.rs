@@ -1,5 +1,5 @@
-//! Stacked bars in SVG. Positions are percentages, so a chart takes any width while its text keeps its size; colors
-//! come from the style sheet. The same numbers follow as a table.
+//! Stacked bar charts in SVG. Positions are percentages, so a chart fits any width while its text keeps its size. Colors
+//! come from the style sheet, and the data is repeated as a table.
 
 use askama::Template;
 use quartermaster_types::quantity;
@@ -7,13 +7,13 @@ use quartermaster_types::quantity;
 use super::cell::readable;
 use super::{Cell, Table, grouped};
 
-/// About how many bars have a label.
+/// Approximate number of labeled bars.
 const LABELS: usize = 5;
-/// Most steps of the vertical axis.
+/// Maximum number of steps on the vertical axis.
 const STEPS: u64 = 4;
-/// A limit of more than so many times the highest bar is not drawn: it would flatten the bars.
+/// A limit above this multiple of the highest bar is not drawn, because it would flatten the bars.
 const FAR: u64 = 4;
-/// How much of its place a bar fills.
+/// The fraction of its slot that a bar fills.
 const FILL: f64 = 0.72;
 
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ pub(crate) enum Unit {
 }
 
 pub(crate) struct Bar {
-    /// Its full name, and the short one on the axis.
+    /// The full name, and a short one for the axis.
     pub(crate) names: (String, String),
     /// A value for each series.
     pub(crate) parts: Vec<u64>,
@@ -35,10 +35,10 @@ pub(crate) struct Bar {
 pub(crate) struct Chart {
     title: &'static str,
     series: Vec<String>,
-    /// What the line is called; empty without one.
+    /// The label of the limit line, or empty if there is none.
     limit: &'static str,
     rectangles: Vec<Rectangle>,
-    /// The pieces of the line: left, right and height.
+    /// The segments of the limit line: left, right and height.
     lines: Vec<(f64, f64, f64)>,
     x_labels: Vec<(f64, String)>,
     y_labels: Vec<(f64, String)>,
@@ -69,7 +69,7 @@ impl Unit {
         }
     }
 
-    /// What a limit is called, and how many of one unit make the next.
+    /// Returns the label of the limit line and the factor between successive units.
     const fn limit_and_base(self) -> (&'static str, u64) {
         match self {
             Unit::Bytes => ("Quota", 1_024),

@@ -1,4 +1,4 @@
-//! Times for people. All are in the cluster's zone, in which license days begin and end.
+//! Formats times for display, always in the cluster's time zone, which defines the license day.
 
 use chrono::Days;
 use quartermaster_core::domain::time::{Calendar, Moment};
@@ -17,7 +17,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// The license day so many days before the one that is shown.
+    /// Returns the license day this many days before the one being shown.
     pub(crate) fn days_ago(&self, days: u16) -> Date {
         let day = self.calendar.day_of(Moment(self.now.millis())).map(|day| Date::from(day).0);
         Date(day.unwrap_or_else(|| self.zone.local(self.now).date()) - Days::new(days.into()))
@@ -26,6 +26,15 @@ impl Clock {
     /// A time in a sentence.
     pub(crate) fn minute(&self, time: Timestamp) -> String {
         self.zone.format(time, "%F %R")
+    }
+
+    /// Rewrites the RFC 3339 times in an API message, which are in UTC, as local times.
+    pub(crate) fn localize(&self, message: &str) -> String {
+        let localize_word = |word: &str| {
+            let time = word.trim_matches(['(', ')', ',', ';', ':', '.']);
+            time.parse().map_or_else(|_not_a_time| word.to_owned(), |at| word.replace(time, &self.minute(at)))
+        };
+        message.split(' ').map(localize_word).collect::<Vec<_>>().join(" ")
     }
 
     /// A time with its date.
@@ -45,7 +54,7 @@ impl Clock {
         }
     }
 
-    /// When something ends, if it does.
+    /// Formats an optional expiry time.
     pub(crate) fn end(&self, time: Option<Timestamp>) -> Cell {
         time.map_or(Cell::text("never").amount(u64::MAX), |time| {
             self.relative(time).note(self.zone.format(time, "%F\u{a0}%R"))

@@ -8,7 +8,7 @@ use crate::url::Url;
 #[derive(Default, Template)]
 #[template(path = "form.html")]
 pub(crate) struct Form {
-    /// Whether it changes something. Otherwise it is a filter.
+    /// True if the form changes something, false for a filter.
     pub(crate) is_post: bool,
     pub(crate) address: String,
     pub(crate) hidden: Vec<(String, String)>,
@@ -45,7 +45,7 @@ pub(crate) enum Control {
 pub(crate) struct Choice {
     value: String,
     label: String,
-    /// What it means; may be empty.
+    /// A description of the choice; may be empty.
     note: String,
 }
 
@@ -54,7 +54,7 @@ impl Choice {
         Choice { value: value.to_owned(), label: readable(label), note: readable(note) }
     }
 
-    /// A name that stands for itself. The empty one is "any".
+    /// Creates a choice whose label is its value. An empty value is labeled "any".
     pub(crate) fn name(name: &str) -> Choice {
         Choice::new(name, if name.is_empty() { "any" } else { name }, "")
     }
@@ -92,7 +92,7 @@ impl Control {
         Control::Select(choices.into_iter().map(|choice| Choice::name(&choice.to_string())).collect())
     }
 
-    /// A select of the API's words, shown in plain ones.
+    /// Creates a select of API keywords with readable labels.
     pub(crate) fn words<'a>(choices: impl IntoIterator<Item = &'a str>) -> Control {
         let choice = |word: &str| Choice::new(word, &words(if word.is_empty() { "any" } else { word }), "");
         Control::Select(choices.into_iter().map(choice).collect())

@@ -1,4 +1,4 @@
-//! The one definition of each number, right and policy. Pages show those of numbers on hover, and again at their end.
+//! Definitions of the numbers, rights and policies. Pages show those of numbers on hover and in a footer.
 
 use askama::Template;
 use quartermaster_core::domain::account::user::Right;
@@ -6,34 +6,34 @@ use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_types::api::Role;
 
 const DEFINITIONS: [(&str, &str); 19] = [
-    ("Used", "Bytes on that day, and their share of all."),
-    ("Average", "Bytes a day, over the 30 days before. Days on which the name was not kept are left out."),
-    ("Highest", "The most bytes on one of the 30 days before."),
-    ("Change", "Against the whole of the same weekday a week before."),
-    ("Used today", "Bytes that slaves reported for this license day, against the day's quota. 1 GB is 1,024 MB."),
-    ("Day ends", "The license day ends at midnight in the cluster's time zone. Used bytes then begin at 0."),
+    ("Used", "Bytes used on that day, and their share of the total."),
+    ("Average", "Bytes per day over the previous 30 days. Days on which the name was not tracked are excluded."),
+    ("Highest", "The highest daily usage in the previous 30 days."),
+    ("Change", "Compared with the full day one week earlier."),
+    ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
+    ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
     ("Days over", "Closed days within the license's window on which the pool used more than its quota."),
-    ("Warnings", "Closed days within the license's window that count against the slave. Too many are a violation."),
+    ("Warnings", "Closed days within the license's window that count against the slave. Too many cause a violation."),
     ("Slaves", "Slaves that were in the pool at their last report."),
-    ("Held", "Seats that sessions hold, borrowed ones too, against those that valid licenses give."),
+    ("Held", "Seats held by sessions, including borrowed ones, out of those that valid licenses grant."),
     ("Waiting", "Clients in the queue for a seat."),
-    ("Borrowed", "Held seats that were taken along for offline use. Their proofs stay valid until they expire."),
+    ("Borrowed", "Held seats that are borrowed for offline use. Their proofs stay valid until they expire."),
     ("Reserved", "Free seats that are kept for a user or a group."),
-    ("Peak", "The most seats held at one time on that day."),
+    ("Peak", "The highest number of seats held at the same time on that day."),
     (
         "True denials",
-        "Requests refused for want of a seat, workers or a license, and clients that left the queue without one.",
+        "Requests refused for lack of a seat, workers or a license, and clients that left the queue without one.",
     ),
-    ("Can lose", "How many more voters may fail before the cluster stops taking writes."),
-    ("Behind by", "Records that the newest node has applied, and this one has not."),
-    ("Last verified backup", "The newest backup that was read back without an error. Downloads in a browser are not."),
-    ("Runs out", "An estimate from recent use, but for a license: its expiry."),
+    ("Can lose", "How many more voters can fail before the cluster stops accepting writes."),
+    ("Behind by", "The number of records by which this node lags the most up-to-date node."),
+    ("Last verified backup", "The newest backup that was read back without an error. Browser downloads do not count."),
+    ("Runs out", "An estimate based on recent usage. For a license, this is its expiry."),
 ];
 
-/// What a right allows.
+/// Describes what a right allows.
 pub(crate) fn right(name: &str) -> &'static str {
     Right::ALL.into_iter().find(|right| right.name() == name).map_or("", |right| match right {
-        Right::View => "see licenses, pools, usage and seats",
+        Right::View => "view licenses, pools, usage and seats",
         Right::ReportUsage => "report usage",
         Right::EditPools => "edit pools and slaves",
         Right::InstallLicenses => "install and remove licenses",
@@ -43,25 +43,27 @@ pub(crate) fn right(name: &str) -> &'static str {
         Right::TakeSeats => "take and return seats",
         Right::ManageSeats => "reserve, limit and release seats",
         Right::ManageUsers => "manage users, groups and roles",
-        Right::ManageTrust => "decide whose licenses are valid",
+        Right::ManageTrust => "manage trusted issuer keys",
         Right::ManageCluster => "manage nodes and settings",
     })
 }
 
-/// What a role allows.
+/// Describes what a role allows.
 pub(crate) fn role(role: &Role) -> String {
     match (role.builtin, role.name.as_str()) {
         (true, "admin") => "everything".to_owned(),
-        (true, "operator") => "licenses, pools and seats; not users, keys or nodes".to_owned(),
+        (true, "operator") => "manage licenses, pools and seats, but not users, keys or nodes".to_owned(),
         _ => role.rights.iter().map(|name| right(name)).collect::<Vec<_>>().join("; "),
     }
 }
 
-/// The question that a policy answers.
+/// Describes a policy as the question that it decides.
 pub(crate) const fn policy(policy: Policy) -> &'static str {
     match policy {
-        Policy::SignedBasic => "May Elasticsearch's API install a signed license of type basic?",
-        Policy::WorkersBeyondFree => "Does a Nuix login that wants more workers than are free get the rest (clamp)?",
+        Policy::SignedBasic => "Can the Elasticsearch API install a signed license of type basic?",
+        Policy::WorkersBeyondFree => {
+            "If a Nuix login requests more workers than are free, does it get the remaining ones (clamp)?"
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! What pages are made of. Each part has a template of its name in `templates/`, which escapes all text.
+//! The components of a page. Each has a template of the same name in `templates/`, which escapes all text.
 
 mod cell;
 mod chart;
@@ -20,7 +20,7 @@ pub(super) use page::{Block, Frame, Page, Section, Step, Summary, bare_page, fra
 pub(super) use sorting::Sorting;
 pub(super) use table::Table;
 
-// A part that stands in another one is HTML already.
+// A nested component is already HTML, and must not be escaped again.
 impl HtmlSafe for Cell {}
 impl HtmlSafe for Chart {}
 impl HtmlSafe for Form {}

@@ -1,13 +1,13 @@
-//! A message in a box: what was done, what was refused and why, or what the reader must know first.
+//! Notices: boxed messages that report a success, an error or a warning.
 
 use askama::Template;
 
 use super::cell::readable;
-use super::{Link, Tone, sentence};
+use super::{Clock, Link, Tone, sentence};
 use crate::api::Problem;
 use crate::url::Url;
 
-/// The errors whose hints name a route of the API.
+/// The errors whose hints are omitted, because they refer to API routes.
 const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated", "unknown_path"];
 
 #[derive(Template)]
@@ -29,6 +29,10 @@ impl Notice {
         self
     }
 
+    pub(super) fn localize_times(&mut self, clock: &Clock) {
+        self.text = clock.localize(&self.text);
+    }
+
     pub(crate) fn link(self, label: &'static str, url: Url) -> Notice {
         Notice { link: Some(Link::new(label, url)), ..self }
     }
@@ -37,8 +41,9 @@ impl Notice {
 impl From<Problem> for Notice {
     fn from(problem: Problem) -> Notice {
         if problem.may_have_been_done() {
-            return Notice::new(Tone::Warning, "It may have been done.")
-                .more("The cluster did not respond in time. Send the form again as it is: it is not done twice.");
+            return Notice::new(Tone::Warning, "The change may or may not have been applied.").more(
+                "The cluster did not respond in time. Submit the form again unchanged; it will not be applied twice.",
+            );
         }
         let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
         if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {

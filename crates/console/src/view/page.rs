@@ -1,4 +1,4 @@
-//! A page: sections of blocks, in the frame that all pages share.
+//! Pages, which consist of sections of blocks inside a common frame.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use quartermaster_api::api::response::Response;
 
 use super::cell::readable;
 use super::glossary::Term;
-use super::{Cell, Chart, Form, Link, Notice, Table};
+use super::{Cell, Chart, Clock, Form, Link, Notice, Table};
 use crate::api::{Problem, Result};
 use crate::assets;
 use crate::url::Url;
@@ -23,9 +23,9 @@ pub(crate) struct Page {
     sections: Vec<Section>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) status: StatusCode,
-    /// Whether the script keeps it up to date.
+    /// True if the script refreshes the page.
     pub(crate) is_live: bool,
-    /// Whether it is a form, which has no past.
+    /// True for forms, which have no historical view.
     is_form: bool,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Page {
 #[template(path = "section.html")]
 pub(crate) struct Section {
     title: String,
-    /// Some words beside the title.
+    /// A short note next to the title.
     pub(crate) note: String,
     links: Vec<Link>,
     blocks: Vec<Block>,
@@ -42,14 +42,14 @@ pub(crate) struct Section {
 
 pub(crate) enum Block {
     Text(String),
-    /// What stands in place of rows.
+    /// The text shown instead of an empty table.
     Empty(&'static str),
     /// A secret that is shown once.
     Secret(String),
     /// A few large numbers.
     Tiles(Vec<(Term, Cell)>),
     Facts(Vec<(Term, Cell)>),
-    /// What to do, each with its command.
+    /// A checklist with a command for each step.
     Steps(Vec<Step>),
     Links(Vec<Link>),
     Notice(Notice),
@@ -65,24 +65,24 @@ pub(crate) struct Step {
     pub(crate) is_done: bool,
 }
 
-/// What needs attention, as the frame shows it.
+/// The attention badge and list in the page header.
 pub(crate) struct Summary {
     pub(crate) badge: Cell,
     pub(crate) list: Option<Table>,
 }
 
-/// What is around the page of somebody who is signed in.
+/// The navigation and header that a signed-in user sees.
 pub(crate) struct Frame<'a> {
     pub(crate) cluster: &'a str,
     pub(crate) user: Cell,
     pub(crate) node: &'a str,
-    /// Names and URLs of the other nodes, for when this one stops answering.
+    /// Names and URLs of the other nodes, offered if this one stops responding.
     pub(crate) others: Vec<(&'a str, &'a str)>,
     pub(crate) takes_writes: bool,
     pub(crate) attention: Option<Summary>,
     pub(crate) shown: String,
     pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
-    /// Where the time control leads, and its value.
+    /// The target of the "Look back" form.
     pub(crate) here: Url,
     pub(crate) at: String,
 }
@@ -98,7 +98,7 @@ pub(crate) fn framed_page(page: &Page, frame: Frame<'_>) -> Response {
     Document { page, frame: Some(frame) }.response()
 }
 
-/// A page for somebody who is not signed in. It says nothing about the cluster.
+/// Renders a page for a signed-out user. It reveals nothing about the cluster.
 pub(crate) fn bare_page(page: &Page) -> Response {
     Document { page, frame: None }.response()
 }
@@ -118,7 +118,7 @@ impl Page {
         Page { is_live: false, is_form: true, ..Page::new(screen, title) }
     }
 
-    /// Says what went wrong, in words and in the status.
+    /// Adds an error notice and sets the HTTP status.
     pub(crate) fn problem(self, problem: Problem) -> Page {
         Page { status: problem.status, ..self }.notice(Notice::from(problem))
     }
@@ -143,6 +143,14 @@ impl Page {
         self
     }
 
+    /// Converts the times in all notices to the cluster's zone. Errors become notices where no clock is available.
+    pub(crate) fn localize_times(&mut self, clock: &Clock) {
+        let blocks = self.sections.iter_mut().flat_map(|section| &mut section.blocks);
+        let in_sections =
+            blocks.filter_map(|block| if let Block::Notice(notice) = block { Some(notice) } else { None });
+        self.notices.iter_mut().chain(in_sections).for_each(|notice| notice.localize_times(clock));
+    }
+
     fn belongs_to(&self, screen: &str) -> bool {
         self.screen == Some(screen)
     }
@@ -163,8 +171,8 @@ impl From<Problem> for Page {
         let title = match problem.status {
             StatusCode::NOT_FOUND => "Not found",
             StatusCode::FORBIDDEN => "Not allowed",
-            StatusCode::GONE => "No longer kept",
-            _ => "That did not work",
+            StatusCode::GONE => "No longer available",
+            _ => "Request failed",
         };
         Page { title: title.to_owned(), ..Page::default() }.problem(problem)
     }
@@ -226,7 +234,7 @@ impl From<Problem> for Block {
     }
 }
 
-/// A part that cannot be shown says why, and the rest of the page stays.
+/// A block that fails shows its error, and the rest of the page is still rendered.
 impl From<Result<Block>> for Block {
     fn from(block: Result<Block>) -> Block {
         block.unwrap_or_else(Block::from)

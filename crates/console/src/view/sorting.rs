@@ -1,4 +1,4 @@
-//! The column that a table is sorted by. A page has one in its parameter `sort`, as `slaves.-Used today`.
+//! The sort order of a table. It is stored in the page's `sort` parameter, for example `slaves.-Used today`.
 
 use super::Cell;
 use crate::url::Url;
@@ -31,7 +31,7 @@ impl Sorting {
         }
     }
 
-    /// Where a column's head leads, and its `aria-sort`. Amounts begin with the largest.
+    /// Returns the link and `aria-sort` value of a column heading. Amounts sort in descending order first.
     pub(super) fn link(&self, head: &str, is_amount: bool) -> (Url, &'static str) {
         let (descends, now) = match (head == self.head, self.is_descending) {
             (false, _) => (is_amount, ""),

@@ -1,4 +1,4 @@
-//! A table. On a narrow screen, the style sheet makes a card of each row.
+//! Tables. On a narrow screen, the style sheet displays each row as a card.
 
 use askama::Template;
 use serde::Serialize;
@@ -8,7 +8,7 @@ use super::glossary::Term;
 use super::{Block, Cell, Clock, Sorting, words};
 use crate::url::Url;
 
-/// Fields that say what a row is about, and so come first.
+/// Fields that identify a row, and therefore come first.
 const NAMES: [&str; 8] = ["day", "user", "name", "label", "type", "pool", "slave", "stack"];
 
 #[derive(Template)]
@@ -21,7 +21,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// A last column in which no row has a button is left out.
+    /// Creates a table. A last column of buttons is omitted if it is empty in every row.
     pub(crate) fn new(heads: &[impl AsRef<str>], rows: impl IntoIterator<Item = Vec<Cell>>) -> Table {
         let mut heads: Vec<Term> = heads.iter().map(|head| Term::new(head.as_ref())).collect();
         let rows: Vec<Vec<Cell>> = rows.into_iter().collect();
@@ -31,7 +31,7 @@ impl Table {
         Table { heads, rows, orders: Vec::new() }
     }
 
-    /// Makes links of the heads that `sorts` says yes to. The rows are in their order already.
+    /// Turns the headings that `sorts` accepts into links. The rows must already be sorted.
     pub(crate) fn sortable(self, sorting: &Sorting, sorts: impl Fn(&str) -> bool) -> Table {
         let order = |(column, head): (usize, &Term)| {
             let cells = || self.rows.iter().filter_map(|row| row.get(column));
@@ -41,7 +41,7 @@ impl Table {
         Table { orders: self.heads.iter().enumerate().map(order).collect(), ..self }
     }
 
-    /// A table that has all its rows, and so sorts them itself.
+    /// Creates a table from a complete set of rows, and sorts them.
     pub(crate) fn sorted(heads: &[&str], rows: impl IntoIterator<Item = Vec<Cell>>, sorting: &Sorting) -> Table {
         let mut rows: Vec<Vec<Cell>> = rows.into_iter().collect();
         sorting.sort(heads, &mut rows);
@@ -71,7 +71,7 @@ impl Table {
         if self.rows.is_empty() { Block::Empty(empty) } else { Block::Table(self) }
     }
 
-    /// Each column's head and class. Only a column of nothing but numbers is aligned as such.
+    /// Returns each column's heading and class. A column is right-aligned only if all its cells are numbers.
     fn columns(&self) -> Vec<(&Term, &'static str)> {
         let class = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(Cell::class).min();
         self.heads.iter().enumerate().map(|(column, head)| (head, class(column).unwrap_or_default())).collect()

@@ -35,7 +35,7 @@ struct ErrorBody {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// The reply to an error. Like the product, it does not name the product to clients without access.
+/// The response to an error. Like the product, it does not name the product to clients without access.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let ErrorBody { status, body, headers } = describe(head, api_error);
     let pretty = matches!(head.param("pretty"), Some("" | "true"));
@@ -90,16 +90,16 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::Refused(refusal) => refused(head, refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            error(StatusCode::NOT_FOUND, "resource_not_found_exception", format!("no such {what}: {}", shown(name)))
+            error(StatusCode::NOT_FOUND, "resource_not_found_exception", format!("{what} {} not found", shown(name)))
         }
         ApiError::License(problem) => license(problem),
         ApiError::TooLate { write: true } => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "process_cluster_event_timeout_exception",
-            "there was no response in time, and whether the change was made is not known: read before you send it again",
+            "the request timed out and may have taken effect; check before retrying",
         ),
         ApiError::TooLate { write: false } => {
-            error(StatusCode::SERVICE_UNAVAILABLE, NO_MASTER, "there was no response in time; ask another node")
+            error(StatusCode::SERVICE_UNAVAILABLE, NO_MASTER, "the request timed out; try another node")
         }
     }
 }
@@ -128,7 +128,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             );
             sentence(StatusCode::METHOD_NOT_ALLOWED, text, true).with(ALLOW, allow)
         }
-        BadRequest::NotUtf8 => error(bad, ILLEGAL, "path or query are not UTF-8; percent-encode UTF-8"),
+        BadRequest::NotUtf8 => error(bad, ILLEGAL, "the path or query is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => error(bad, ILLEGAL, what.clone()),
         BadRequest::BadHeader { name, what } if name.contains("Accept") || name.contains("Content-Type") => causes(
             bad,
@@ -139,21 +139,21 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::BadHeader { name, what } => error(bad, ILLEGAL, format!("header [{name}]: {what}")),
         BadRequest::BadBody { what } => error(bad, "action_request_validation_exception", what.clone()),
         BadRequest::TooDeep { limit } => {
-            error(bad, "x_content_parse_exception", format!("the body nests deeper than {limit}"))
+            error(bad, "x_content_parse_exception", format!("the request body is nested more than {limit} levels deep"))
         }
         BadRequest::TooLarge { limit_bytes } => error(
             StatusCode::PAYLOAD_TOO_LARGE,
             "content_too_long_exception",
-            format!("the body is larger than {limit_bytes} bytes"),
+            format!("the request body is larger than {limit_bytes} bytes"),
         )
         .with(CONNECTION, "close"),
-        BadRequest::TooSlow => error(StatusCode::REQUEST_TIMEOUT, "timeout_exception", "the body did not come in time")
+        BadRequest::TooSlow => error(StatusCode::REQUEST_TIMEOUT, "timeout_exception", "timed out reading the request body")
             .with(CONNECTION, "close"),
         BadRequest::CutOff { what } => {
-            error(bad, "i_o_exception", format!("the body is not whole: {}", shown(what))).with(CONNECTION, "close")
+            error(bad, "i_o_exception", format!("the request body is incomplete: {}", shown(what))).with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
-            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, ILLEGAL, "only gzip is unpacked; send the body as it is")
+            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, ILLEGAL, "only gzip compression is supported")
         }
         BadRequest::WrongType { .. } => unsupported(),
     }
@@ -209,7 +209,7 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
             StatusCode::TOO_MANY_REQUESTS,
             SECURITY,
             format!(
-                "too many failed logins of this user from this address; wait {retry_after_s} seconds or use a token"
+                "too many failed logins for this user from this address; wait {retry_after_s} seconds or use a token"
             ),
         )
         .with(RETRY_AFTER, &retry_after_s.to_string()),
@@ -217,12 +217,12 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
         AuthError::LicenseEnded => error(
             StatusCode::FORBIDDEN,
             SECURITY,
-            "the license for accounts has ended, and people are shut out until another one is installed",
+            "the account license has expired; users cannot log in until a valid one is installed",
         ),
         AuthError::Busy => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "es_rejected_execution_exception",
-            "too many passwords wait to be checked; try again in a moment, a token costs nothing to check",
+            "too many password checks are in progress; try again in a moment, or use a token",
         )
         .with(RETRY_AFTER, "1"),
     }
@@ -236,7 +236,7 @@ fn forbidden(head: &Head, right: &str) -> ErrorBody {
     let who = user(head).map_or_else(|| "API key".to_owned(), |user| format!("user [{user}]"));
     let reason = format!(
         "action [{action}] is unauthorized for {who}, this action is granted by the cluster privileges [{privileges}] \
-         (the right {right})"
+         (requires the `{right}` right)"
     );
     error(StatusCode::FORBIDDEN, SECURITY, reason)
 }
@@ -286,7 +286,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         }
         Unavailable::Busy => error(busy, "es_rejected_execution_exception", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => {
-            error(busy, "process_cluster_event_timeout_exception", format!("{message}: read before you send it again"))
+            error(busy, "process_cluster_event_timeout_exception", format!("{message}; check whether it took effect before retrying"))
         }
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "content_too_long_exception", message),
         Unavailable::Membership(_) => error(StatusCode::CONFLICT, "illegal_state_exception", message),

@@ -1,4 +1,4 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the reply.
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
@@ -26,14 +26,14 @@ use crate::api::request::check_depth;
 use crate::api::response::Response;
 use crate::api::router::Result;
 
-/// Largest body that is read on endpoints that take none, so that a client that sends one by mistake gets the reply.
+/// Maximum body size on endpoints that take none, so that a client that sends one by mistake still gets a response.
 const STRAY_BYTES: usize = 8 << 10;
 /// Introduces the list of features that are lost when a license is replaced.
 const UPDATE: &str = "This license update requires acknowledgement. To acknowledge the license, please read the following \
                       messages and update the license again, this time with the \"acknowledge=true\" parameter:";
 const BASIC: &str = "This license update requires acknowledgement. To acknowledge the license, please read the following \
                      messages and call /start_basic again, this time with the \"acknowledge=true\" parameter:";
-const TRIAL: &str = "A trial can be started once in a cluster's life. To start it, please read the following messages and \
+const TRIAL: &str = "A cluster can start a trial only once. To start it, please read the following messages and \
                      call /start_trial again, this time with the \"acknowledge=true\" parameter:";
 /// A deprecated parameter of requests that read the license.
 pub(super) const ACCEPT_ENTERPRISE: &str = "accept_enterprise";
@@ -70,7 +70,7 @@ pub(super) fn trial_status(call: &Call) -> Result {
     Ok(render(call, &common(call)?, object([("eligible_to_start_trial", available.into())])))
 }
 
-/// Renders a reply with the request's format options; compact by default.
+/// Renders a response with the request's format options; compact by default.
 pub(super) fn render(call: &Call, common: &Common, node: Node) -> Response {
     response(call, StatusCode::OK, node.filtered(&common.filter).text(common.pretty.unwrap_or(false)))
 }
@@ -124,7 +124,7 @@ pub(super) fn root(call: &Call) -> Result {
     Ok(render_pretty(call, &common(call)?, node))
 }
 
-/// Reads the deprecated `accept_enterprise`, which may only be `true`. Whatever it is, the reply has a warning.
+/// Reads the deprecated `accept_enterprise`, which may only be `true`. Whatever it is, the response has a warning.
 fn accept_enterprise(call: &Call) -> Result<bool> {
     match params::flag(&call.head, ACCEPT_ENTERPRISE)? {
         Some(false) => {
@@ -226,7 +226,7 @@ pub(super) async fn put(call: &mut Call) -> Result {
 
 async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
     let text = &text::decode(body)
-        .map_err(|error| LicenseError::Unreadable(format!("a license is text, and this is {error}")))?;
+        .map_err(|error| LicenseError::Unreadable(format!("a license must be text, but the body is {error}")))?;
     check_depth(body)?;
     let state = &call.view().state;
     let Some(envelope) = choose(elastic::parse_all(text)?, state) else {
@@ -299,7 +299,7 @@ async fn start(call: &mut Call, grant: BuiltinGrant, kind: &str, acknowledged: b
     call.submit(Command::StartGrant(request), b"").await.map(|_| ())
 }
 
-/// The reply of `start_basic` or `start_trial` when nothing was started, with the reason.
+/// The response of `start_basic` or `start_trial` when nothing was started, with the reason.
 fn not_started(
     call: &Call,
     common: &Common,
@@ -368,7 +368,7 @@ pub(super) async fn start_trial(call: &mut Call) -> Result {
             Ok(not_started(call, common, StatusCode::FORBIDDEN, members, None))
         }
         Err(ApiError::Refused(Refusal::NeedsAcknowledgement { .. })) => {
-            let text = "The trial has every feature for 30 days; what needs a license ends with it.";
+            let text = "The trial enables every feature for 30 days. Licensed features are disabled when it ends.";
             let messages = object([("message", TRIAL.into()), ("license", list([""; 0])), ("security", list([text]))]);
             let members = failure(false, "Operation failed: Needs acknowledgement.");
             Ok(not_started(call, common, StatusCode::OK, members, Some(messages)))

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::api::wildcard;
 
-/// Most patterns in a `filter_path`, and most segments in a pattern. Both limit the cost of matching.
+/// Maximum number of patterns in a `filter_path`, and most segments in a pattern. Both limit the cost of matching.
 const PATTERNS: usize = 64;
 const SEGMENTS: usize = 16;
 
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_costs_no_more_than_it_is_long() {
+    fn matching_cost_is_bounded_by_the_pattern_length() {
         assert_eq!(Filter::parse(&"a,".repeat(PATTERNS + 1)), None);
         assert_eq!(Filter::parse(&"a.".repeat(SEGMENTS)), None);
         assert!(!wildcard::matches("*a*a*a*a*a*a*b", &"a".repeat(5_000)));

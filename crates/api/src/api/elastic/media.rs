@@ -6,7 +6,7 @@ use hyper::header::{ACCEPT, CONTENT_TYPE};
 use crate::api::error::BadRequest;
 use crate::api::request::Head;
 
-/// The media type of a reply.
+/// The media type of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Media {
     /// `application/json`
@@ -55,7 +55,7 @@ fn parse(value: Option<&str>) -> Requested {
     best
 }
 
-/// The media type of the reply, also for errors: from `Accept`, else from `Content-Type`, else plain JSON.
+/// The media type of the response, also for errors: from `Accept`, else from `Content-Type`, else plain JSON.
 pub(super) fn response_type(head: &Head) -> Media {
     let media = |requested: Requested| match requested {
         Requested::Versioned(version) => match version.as_str() {

@@ -30,9 +30,9 @@ use crate::auth::{AuthError, Credentials, token};
 /// The server version that clients see. Clients of versions 8 and 9 both work with a version 9 server.
 pub(super) const VERSION: &str = "9.1.0";
 
-/// How long the reply to a client that does not wait may take: the usual work of a cluster that has a leader.
+/// The deadline for a client that does not want to wait: enough for the usual work of a cluster that has a leader.
 const AT_ONCE: Duration = Duration::from_secs(2);
-/// The same without a quorum: enough to read and check the request.
+/// The deadline for such a client when there is no quorum: enough to read and validate the request.
 const NO_QUORUM: Duration = Duration::from_millis(100);
 
 /// The dialect.
@@ -67,7 +67,7 @@ impl Dialect for Elastic {
                     head.within(if cx.replica.status().quorum_lost.is_some() { NO_QUORUM } else { AT_ONCE });
                 }
                 Ok(Some(most)) => head.within(most),
-                // unlimited and malformed times keep the deadline that every request has
+                // Unlimited and malformed times keep the deadline that every request has.
                 Ok(None) | Err(_) => {}
             }
         }
@@ -92,7 +92,7 @@ impl Dialect for Elastic {
     }
 }
 
-/// Whether the client wants an answer at once, also if it is that there is no master.
+/// Returns true if the client wants an immediate response, even if it says that there is no master.
 fn does_not_wait(head: &Head) -> bool {
     params::TIMES.iter().any(|name| matches!(params::time(head, name), Ok(Some(most)) if most.is_zero()))
 }

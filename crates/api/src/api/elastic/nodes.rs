@@ -1,4 +1,4 @@
-//! The cluster's members, for clients that discover nodes: `/_nodes` with any list of nodes and of metrics.
+//! `/_nodes`: lists the cluster's members for clients that discover nodes.
 
 use quartermaster_replica::{MemberStatus, Status};
 
@@ -11,8 +11,8 @@ use crate::api::error::BadRequest;
 use crate::api::router::Result;
 use crate::api::wildcard;
 
-/// What the product tells of a node. A path with one list names these or else nodes. Of these, `http` and `settings`
-/// are answered here.
+/// The node metrics that Elasticsearch knows. If a path has one list, it names either these or nodes. Only `http` and
+/// `settings` are implemented.
 const METRICS: [&str; 12] = [
     "aggregations",
     "http",
@@ -94,7 +94,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// Whether a list of nodes has this one. A word adds nodes, and `ROLE:false` takes them out again.
+/// Returns true if a list of nodes has this one. A word adds nodes, and `ROLE:false` takes them out again.
 fn is_chosen(member: &MemberStatus, status: &Status, nodes: &str) -> bool {
     words(nodes).fold(false, |chosen, word| match (word, word.split_once(':')) {
         ("_all", _) => true,
@@ -106,7 +106,7 @@ fn is_chosen(member: &MemberStatus, status: &Status, nodes: &str) -> bool {
     })
 }
 
-/// Whether a word, which may contain `*`, is the node's id, name or address.
+/// Returns true if a word, which may contain `*`, is the node's id, name or address.
 fn is_named(member: &MemberStatus, word: &str) -> bool {
     let address = address(member);
     let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);

@@ -7,9 +7,9 @@ use crate::api::error::BadRequest;
 use crate::api::request::Head;
 use crate::api::shown;
 
-/// Parameters of every path. `consistency` is our addition: it lets a client accept a stale reply rather than none.
+/// Parameters of every path. `consistency` is our addition: it lets a client accept a stale response rather than none.
 pub const COMMON: [&str; 6] = ["consistency", "error_trace", "filter_path", "format", "human", "pretty"];
-/// How long a client waits: for the leader, and for the reply.
+/// The timeout parameters: for finding the leader, and for the response.
 pub(super) const TIMES: [&str; 2] = ["master_timeout", "timeout"];
 /// Units of time in nanoseconds. Longer names come first, because `ms` ends in `s`.
 const UNITS: [(&str, u64); 7] = [
@@ -25,11 +25,11 @@ const UNITS: [(&str, u64); 7] = [
 /// The values of the parameters that every path has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Common {
-    /// Whether to indent the reply; `None` is the path's default.
+    /// Whether to indent the response; `None` is the path's default.
     pub(super) pretty: Option<bool>,
     /// Whether to add human-readable members; `None` is the path's default.
     pub(super) human: Option<bool>,
-    /// Which parts of the reply to keep.
+    /// The parts of the response to keep.
     pub(super) filter: Filter,
 }
 
@@ -51,7 +51,7 @@ pub(super) fn common(head: &Head, known: &[&str]) -> Result<Common, BadRequest> 
         return Err(bad("unrecognized", what));
     }
     if let Some(format) = head.param("format").filter(|format| !format.eq_ignore_ascii_case("json")) {
-        return Err(bad("format", format!("format [{}] is not written here, only [json]", shown(format))));
+        return Err(bad("format", format!("format [{}] is not supported, only [json]", shown(format))));
     }
     let filter = Filter::parse(head.param("filter_path").unwrap_or_default());
     flag(head, "error_trace")?;
@@ -92,7 +92,7 @@ pub(super) fn time(head: &Head, name: &'static str) -> Result<Option<Duration>, 
     if number.starts_with('-') {
         return Err(wrong("negative durations are not supported"));
     }
-    let number: u64 = number.parse().map_err(|_not_a_number| wrong("a whole number is needed before the unit"))?;
+    let number: u64 = number.parse().map_err(|_not_a_number| wrong("expected a whole number before the unit"))?;
     Ok(Some(Duration::from_nanos(number.saturating_mul(nanos))))
 }
 

@@ -1,4 +1,4 @@
-//! The route table of this dialect. Parsing, rights, metrics and the page `docs/dialects/elastic.md` are based on it.
+//! The route table of this dialect. It drives parsing, rights and metrics, and `docs/dialects/elastic.md` documents it.
 
 use std::sync::LazyLock;
 

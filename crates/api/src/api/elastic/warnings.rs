@@ -23,24 +23,24 @@ fn lost_features(from: &str, to: &str) -> Vec<&'static str> {
 
 fn consequence(feature: &str) -> &'static str {
     match feature {
-        "security" => "Authentication realms, document and field level security, and audit logs of this level end.",
+        "security" => "Authentication realms, document and field level security, and audit logging at this level will be disabled.",
         "watcher" => "Watcher will be disabled",
-        "monitoring" => "Monitoring of several clusters ends, and data is kept for as long as without a license.",
+        "monitoring" => "Multi-cluster monitoring will be disabled, and data retention returns to the default.",
         "logstash" => "Logstash will no longer poll for centrally-managed pipelines",
-        "beats" => "Beats will no longer take their configuration from the central place.",
+        "beats" => "Beats will no longer receive centrally managed configuration.",
         "graph" => "Graph will be disabled",
         "ml" => "Machine learning will be disabled",
-        "sql" => "SQL clients beyond the command line will be refused",
+        "sql" => "SQL clients other than the command line will be disabled",
         "ccr" => "Following indices of other clusters will be disabled",
         "enterprise_search" => "Search applications will be disabled",
-        _redact => "Pipelines that redact will be disabled",
+        _redact => "Redact processors will be disabled",
     }
 }
 
-/// The `acknowledge` member of a reply: `message`, then `license`, a list that clients require even if it is empty, and
+/// The `acknowledge` member of a response: `message`, then `license`, a list that clients require even if it is empty, and
 /// one member for each feature.
 pub(super) fn acknowledge(message: &str, from: &str, to: &str, older: bool) -> Node {
-    let text = "The license that would follow was issued before the one in force.";
+    let text = "The new license was issued before the current one.";
     let license = list(older.then_some(text));
     let features = lost_features(from, to).into_iter().map(|feature| (feature, list([consequence(feature)])));
     let members = [("message", message.into()), ("license", license)].into_iter().chain(features);

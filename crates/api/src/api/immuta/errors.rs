@@ -35,7 +35,7 @@ fn boom(status: StatusCode, message: impl Into<String>) -> Response {
     Response::json(status, &Boom { status_code: status.as_u16(), error, message: message.into() })
 }
 
-/// The reply to an error. For a 5xx, a header says whether it is certain that a write did not happen.
+/// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let response = describe(api_error);
     complete_reply(head, api_error, response)
@@ -51,7 +51,7 @@ fn describe(api_error: &ApiError) -> Response {
             boom(StatusCode::NOT_FOUND, format!("No {what} found with ID {}.", shown(name)))
         }
         ApiError::License(problem) => license(problem),
-        ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "there was no response before the deadline"),
+        ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "the request timed out"),
     }
 }
 
@@ -69,25 +69,25 @@ fn bad_request(bad_request: &BadRequest) -> Response {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
         BadRequest::UnknownPath => boom(StatusCode::NOT_FOUND, "Not Found"),
-        // hapi also replies 404 when a path has no route for the method
+        // hapi also responds 404 when a path has no route for the method
         BadRequest::WrongMethod { allow } => boom(StatusCode::NOT_FOUND, "Not Found").with("allow", allow),
-        BadRequest::NotUtf8 => boom(bad, "path, query or form are not UTF-8"),
+        BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", shown(what))),
         BadRequest::BadHeader { name, what } => boom(bad, format!("Invalid request headers input: {name}: {what}")),
         BadRequest::BadBody { what } => boom(bad, shown(what)),
-        BadRequest::TooDeep { limit } => boom(bad, format!("Invalid request payload input: deeper than {limit}")),
+        BadRequest::TooDeep { limit } => boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep")),
         BadRequest::TooLarge { limit_bytes } => boom(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("Payload content length greater than maximum allowed: {limit_bytes}"),
         )
         .with("connection", "close"),
         BadRequest::TooSlow => {
-            boom(StatusCode::REQUEST_TIMEOUT, "the payload did not come in time").with("connection", "close")
+            boom(StatusCode::REQUEST_TIMEOUT, "timed out reading the payload").with("connection", "close")
         }
         BadRequest::CutOff { what } => {
-            boom(bad, format!("the payload is not whole: {}", shown(what))).with("connection", "close")
+            boom(bad, format!("the payload is incomplete: {}", shown(what))).with("connection", "close")
         }
-        BadRequest::Compressed => boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed payloads are not read"),
+        BadRequest::Compressed => boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed payloads are not supported"),
         BadRequest::WrongType { wants } => {
             boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("Unsupported Media Type; send {wants}"))
         }
@@ -105,14 +105,14 @@ fn auth_error(auth_error: AuthError) -> Response {
         AuthError::Expired { at } => challenged(&token_expired(at)),
         AuthError::Wrong => challenged("Invalid token, API key, or user name and password"),
         AuthError::LockedOut { retry_after_s } => {
-            boom(StatusCode::TOO_MANY_REQUESTS, "too many failed logins of this user from this address")
+            boom(StatusCode::TOO_MANY_REQUESTS, "too many failed logins for this user from this address")
                 .with("retry-after", &retry_after_s.to_string())
         }
         AuthError::Forbidden { needs } => {
-            boom(StatusCode::FORBIDDEN, format!("Insufficient permission: this needs the right {}", needs.name()))
+            boom(StatusCode::FORBIDDEN, format!("Insufficient permission: this request requires the `{}` right", needs.name()))
         }
         AuthError::Busy => {
-            boom(StatusCode::SERVICE_UNAVAILABLE, "too many passwords wait to be checked").with("retry-after", "1")
+            boom(StatusCode::SERVICE_UNAVAILABLE, "too many password checks are in progress").with("retry-after", "1")
         }
         AuthError::LicenseEnded => boom(
             StatusCode::FORBIDDEN,

@@ -1,4 +1,4 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the reply.
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
 
 use quartermaster_core::domain::account::license::{installed, notices, seats};
 use quartermaster_core::domain::account::restricted::restricted_token;
@@ -77,7 +77,7 @@ fn bad(what: &str) -> ApiError {
     BadRequest::BadBody { what: what.to_owned() }.into()
 }
 
-/// Whether a parameter is the license key, under either spelling of its name.
+/// Returns true if a parameter is the license key, under either spelling of its name.
 fn is_key((name, _): &&(String, String)) -> bool {
     matches!(name.as_str(), "licensekey" | "licenseKey")
 }
@@ -104,9 +104,9 @@ pub(super) async fn add(call: &mut Call) -> Result {
         members.extend(schema::members(&call.head, &body)?);
     }
     let text = key_of(&members)?;
-    // a key that cannot be read is refused, and counted, by `install_license`
+    // A key that cannot be read is refused, and counted, by `install_license`.
     if call.read_license(&text).await.is_ok_and(|license| license.format != Format::Immuta) {
-        return Err(LicenseError::Unreadable("it is no license key of this product".to_owned()).into());
+        return Err(LicenseError::Unreadable("the license key is for another product".to_owned()).into());
     }
     let bound = if in_query { text.as_bytes() } else { &body[..] };
     let (view, id) = match call.install_license(Immuta::NAME, &text, bound).await {

@@ -1,4 +1,4 @@
-//! Immuta's admin API for licenses, after the documentation of 2023.2, and the login endpoints that its clients use.
+//! Immuta's admin API for licenses, as documented for version 2023.2, and the login endpoints that its clients use.
 //!
 //! `docs/dialects/immuta.md` has a row for each route, which a test checks, and the differences from the product.
 

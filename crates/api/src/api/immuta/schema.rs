@@ -1,4 +1,4 @@
-//! Immuta's bodies, field for field as its documentation prints them. Times are JavaScript's `toISOString`.
+//! Immuta's request and response bodies, field for field as documented. Times use JavaScript's `toISOString` format.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) struct Switch {
 
 type Switches = BTreeMap<String, Switch>;
 
-/// A license in the reply to adding or reading one: 19 members, in the documentation's order.
+/// A license in the response to adding or reading one: 19 members, in the documentation's order.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Whole {
@@ -95,7 +95,7 @@ pub(super) struct Status {
     pub(super) hard_seats: u64,
 }
 
-/// The reply to a login.
+/// The response to a login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Authenticated {

@@ -45,7 +45,7 @@ fn with_more(status: StatusCode, code: &'static str, message: impl Into<String>,
     Response::json(status, &body)
 }
 
-/// The reply to an error. For a 5xx, a header says whether it is certain that a write did not happen.
+/// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     complete_reply(head, api_error, describe(api_error))
 }
@@ -57,13 +57,13 @@ fn describe(api_error: &ApiError) -> Response {
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", format!("no such {what}: {}", shown(name)))
+            error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", format!("{what} {} not found", shown(name)))
         }
         ApiError::License(problem) => error(StatusCode::BAD_REQUEST, "INVALID_ARGUMENT", problem.to_string()),
         ApiError::TooLate { .. } => error(
             StatusCode::GATEWAY_TIMEOUT,
             "SERVICE_UNAVAILABLE",
-            "there was no response before the deadline; ask whether it happened before you try again",
+            "the request timed out; check whether it took effect before retrying",
         ),
     }
 }
@@ -71,12 +71,12 @@ fn describe(api_error: &ApiError) -> Response {
 fn bad_request(bad_request: &BadRequest) -> Response {
     let bad = |code, message: String| error(StatusCode::BAD_REQUEST, code, message);
     match bad_request {
-        BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", "there is nothing at this path"),
+        BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", "path not found"),
         BadRequest::WrongMethod { allow } => {
-            error(StatusCode::METHOD_NOT_ALLOWED, "METHOD_NOT_ALLOWED", format!("this path knows {allow}"))
+            error(StatusCode::METHOD_NOT_ALLOWED, "METHOD_NOT_ALLOWED", format!("method not allowed; this path supports {allow}"))
                 .with("allow", allow)
         }
-        BadRequest::NotUtf8 => bad("INVALID_REQUEST_FORMAT", "path, query or form are not UTF-8".to_owned()),
+        BadRequest::NotUtf8 => bad("INVALID_REQUEST_FORMAT", "the path, query or form is not valid UTF-8".to_owned()),
         BadRequest::BadQuery { name, what } if what == MISSING => {
             bad("REQUIRED_ARGUMENT_MISSING", format!("{name} is required"))
         }
@@ -86,22 +86,22 @@ fn bad_request(bad_request: &BadRequest) -> Response {
         }
         BadRequest::BadHeader { name, what } => bad("INVALID_ARGUMENT", format!("header {name}: {what}")),
         BadRequest::BadBody { what } => bad("INVALID_REQUEST_FORMAT", shown(what)),
-        BadRequest::TooDeep { limit } => bad("INVALID_REQUEST_FORMAT", format!("the body nests deeper than {limit}")),
+        BadRequest::TooDeep { limit } => bad("INVALID_REQUEST_FORMAT", format!("the request body is nested more than {limit} levels deep")),
         BadRequest::TooLarge { limit_bytes } => error(
             StatusCode::PAYLOAD_TOO_LARGE,
             "FILE_TOO_LARGE",
-            format!("the body is larger than {limit_bytes} bytes"),
+            format!("the request body is larger than {limit_bytes} bytes"),
         )
         .with("connection", "close"),
         BadRequest::TooSlow => {
-            error(StatusCode::REQUEST_TIMEOUT, "INVALID_REQUEST_FORMAT", "the body did not come in time")
+            error(StatusCode::REQUEST_TIMEOUT, "INVALID_REQUEST_FORMAT", "timed out reading the request body")
                 .with("connection", "close")
         }
         BadRequest::CutOff { what } => {
-            bad("INVALID_REQUEST_FORMAT", format!("the body is not whole: {}", shown(what))).with("connection", "close")
+            bad("INVALID_REQUEST_FORMAT", format!("the request body is incomplete: {}", shown(what))).with("connection", "close")
         }
-        BadRequest::Compressed => unsupported("compressed bodies are not read"),
-        BadRequest::WrongType { wants } => unsupported(&format!("the body is read as {wants}")),
+        BadRequest::Compressed => unsupported("compressed request bodies are not supported"),
+        BadRequest::WrongType { wants } => unsupported(&format!("the body must be {wants}")),
     }
 }
 
@@ -117,9 +117,9 @@ fn unauthorised(message: &str) -> Response {
 fn auth_error(auth_error: AuthError) -> Response {
     match auth_error {
         AuthError::Anonymous => unauthorised("an authentication token is required"),
-        AuthError::Unreadable => unauthorised("the authentication token cannot be read"),
+        AuthError::Unreadable => unauthorised("the authentication token is malformed"),
         AuthError::Expired { at } => unauthorised(&token_expired(at)),
-        AuthError::Wrong => unauthorised("the user name and password, or the authentication token, are not good"),
+        AuthError::Wrong => unauthorised("invalid user name, password or authentication token"),
         AuthError::LockedOut { retry_after_s } => {
             error(StatusCode::UNAUTHORIZED, "USER_ACCOUNT_LOCKED", "too many failed logins from this address")
                 .with("retry-after", &retry_after_s.to_string())
@@ -127,16 +127,16 @@ fn auth_error(auth_error: AuthError) -> Response {
         AuthError::Forbidden { needs } => error(
             StatusCode::FORBIDDEN,
             "UNAUTHORISED",
-            format!("the token is of another user's session, or this needs the right {}", needs.name()),
+            format!("the token belongs to another user's session, or the request requires the `{}` right", needs.name()),
         ),
         AuthError::Busy => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE", "too many passwords wait to be checked")
+            error(StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE", "too many password checks are in progress")
                 .with("retry-after", "1")
         }
         AuthError::LicenseEnded => error(
             StatusCode::FORBIDDEN,
             "UNAUTHORISED",
-            "the license that this account needs has expired; ask an administrator to install a valid one",
+            "the license for this account has expired; ask an administrator to install a valid one",
         ),
     }
 }
@@ -146,13 +146,13 @@ fn auth_error(auth_error: AuthError) -> Response {
 fn refused(refusal: &Refusal) -> Response {
     let refusal_messages::RefusalMessage { status, message, numbers, hint, .. } = refusal_messages::refusal(refusal);
     let none = matches!(refusal, Refusal::NoSuchSeatType { seat_type } if seat_type.is_empty());
-    let message = if none { "no license is offered here".to_owned() } else { format!("{message}; {hint}") };
+    let message = if none { "no license is available".to_owned() } else { format!("{message}; {hint}") };
     if let Some(mut more) = about_licenses(refusal) {
         more["rootExceptionMessage"] = Value::from(message.as_str());
         return with_more(StatusCode::CONFLICT, "LICENSE_EXCEPTION", message, more);
     }
     let code = match status {
-        StatusCode::UNAUTHORIZED => return unauthorised("the authentication token has ended"),
+        StatusCode::UNAUTHORIZED => return unauthorised("the authentication token is no longer valid"),
         StatusCode::FORBIDDEN => "UNAUTHORISED",
         StatusCode::NOT_FOUND => "RESOURCE_NOT_FOUND",
         _other => "INVALID_ARGUMENT",

@@ -1,4 +1,4 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the reply.
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::state::State;
@@ -16,7 +16,7 @@ use crate::api::router::Result;
 use crate::api::{Call, Dialect as _, consistency};
 use crate::auth::Caller;
 
-/// The server's ID in replies; the same on every node.
+/// The server's ID in responses; the same on every node.
 pub(super) const SERVER_ID: &str = "quartermaster";
 /// The version of the product's API that is implemented here: that of the documentation.
 const API_VERSION: &str = "8.8.0";
@@ -26,7 +26,7 @@ pub(super) fn health(call: &Call) -> Result {
     Ok(render(StatusCode::OK, Media::accepted(&call.head)?, &json!({"success": true})))
 }
 
-/// A reply in the requested media type.
+/// A response in the requested media type.
 pub(super) fn render(status: StatusCode, media: Media, value: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(value).unwrap_or_default();
     body.push(b'\n');

@@ -1,4 +1,4 @@
-//! Functions: jobs that keep a session from ending. The product's own functions work on cases; ours only take time.
+//! Nuix functions, which are jobs that keep a session open. The product's functions work on cases; ours only take time.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
@@ -24,7 +24,7 @@ pub(super) fn list(call: &Call) -> Result {
     let jobs = session.into_iter().flat_map(|session| state.jobs.of_session(session));
     let param = |name| call.head.param(name).filter(|word| !word.is_empty());
     let (case, label) = (param("caseId"), param("friendlyName"));
-    // functions have no case here, so a filter by case matches none
+    // Functions have no case here, so a filter by case matches none.
     let jobs = jobs.filter(|job| case.is_none() && label.is_none_or(|label| *job.label == *label));
     let media = Media::accepted(&call.head)?;
     Ok(render(StatusCode::OK, media, &jobs.map(|job| status(job, state)).collect::<Vec<_>>()))
@@ -56,7 +56,7 @@ pub(super) async fn start(call: &mut Call) -> Result {
     let kind = ACTIONS.iter().find(|(name, _)| *name == action).map(|(_, kind)| *kind);
     let kind = kind.ok_or_else(|| BadRequest::BadQuery {
         name: "action",
-        what: format!("{} are known", ACTIONS.map(|(name, _)| name).join(" and ")),
+        what: format!("supported values are {}", ACTIONS.map(|(name, _)| name).join(" and ")),
     })?;
     let run_ms = members.number("runMs", MAX_RUN_MS)?;
     let run_ms =
@@ -101,7 +101,7 @@ pub(super) async fn set_status(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, limit).await?;
     let status = Members::parse(&call.head, &body)?.required("status")?;
     if !matches!(status.as_str(), "CANCELLED" | "STOPPED") {
-        let what = "CANCELLED or STOPPED; a function here is neither paused nor begun by hand".to_owned();
+        let what = "expected CANCELLED or STOPPED; functions cannot be paused or started manually".to_owned();
         return Err(BadRequest::BadQuery { name: "status", what }.into());
     }
     cancel(call).await?;

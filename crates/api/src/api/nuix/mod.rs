@@ -1,5 +1,5 @@
-//! The licensing part of the Nuix RESTful Service, after its documentation: license types, login, which checks out a
-//! seat, logout, which returns it, and the functions that keep a session from ending.
+//! The licensing part of the Nuix RESTful Service, as documented: license types, login (which checks out a seat), logout
+//! (which returns it), and the functions that keep a session open.
 //!
 //! `docs/dialects/nuix.md` has a row for each route, which a test checks, and the differences from the product.
 

@@ -11,7 +11,7 @@ use crate::api::router::{Route, Router, later, now};
 pub static ROUTES: [Route; 11] = [
     later("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
     later("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
-    // a forced logout waits for the session's jobs
+    // A forced logout waits for the session's jobs.
     later("DELETE", "/svc/authenticatedUsers/{username}", Needs::Authenticated, |call| Box::pin(session::logout(call)))
         .long(),
     later("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))),
@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn every_base_leads_to_the_same_routes() {
         for base in BASES {
-            // also a user who is called like the path of the login
+            // Also a user who is called like the path of the login.
             for user in ["corp\\ann@x y", "login"] {
                 let path = segments(&format!("{base}/authenticatedUsers/{user}"));
                 assert_eq!(version(&path), base.ends_with("v1").then_some(1), "{base}");

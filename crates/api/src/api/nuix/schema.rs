@@ -1,4 +1,4 @@
-//! The service's bodies, field for field, and its media types.
+//! The request and response bodies of the Nuix service, and its media types.
 
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -14,7 +14,7 @@ pub(super) const MEDIA: [&str; 4] = [
     "application/x-www-form-urlencoded",
 ];
 
-/// The media type of a reply.
+/// The media type of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Media {
     Json,
@@ -48,7 +48,7 @@ impl Media {
         };
         ranges.find_map(known).ok_or_else(|| BadRequest::BadHeader {
             name: "Accept",
-            what: format!("one of {} is answered", MEDIA[..3].join(", ")),
+            what: format!("expected one of {}", MEDIA[..3].join(", ")),
         })
     }
 }
@@ -75,7 +75,7 @@ pub(super) struct LicenseType {
     pub(super) can_choose_workers: Option<bool>,
 }
 
-/// The reply to a login.
+/// The response to a login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LoggedIn {
@@ -174,7 +174,7 @@ impl Members {
         check_depth(body)?;
         match quartermaster_core::signing::json::parse(body) {
             Ok(Value::Object(members)) => Ok(Members(members)),
-            Ok(_) => Err(BadRequest::BadBody { what: "the body is JSON, but no object".to_owned() }),
+            Ok(_) => Err(BadRequest::BadBody { what: "the body must be a JSON object".to_owned() }),
             Err(error) => Err(BadRequest::BadBody { what: error.to_string() }),
         }
     }
@@ -187,7 +187,7 @@ impl Members {
         match self.0.get(name) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(_) => Err(BadRequest::BadQuery { name, what: "a string is needed".to_owned() }),
+            Some(_) => Err(BadRequest::BadQuery { name, what: "expected a string".to_owned() }),
         }
     }
 
@@ -213,7 +213,7 @@ impl Members {
         };
         match number.filter(|number| *number <= most) {
             Some(number) => Ok(Some(number)),
-            None => Err(BadRequest::BadQuery { name, what: format!("a whole number from 0 to {most} is needed") }),
+            None => Err(BadRequest::BadQuery { name, what: format!("expected a whole number from 0 to {most}") }),
         }
     }
 }

@@ -30,7 +30,7 @@ use crate::auth::{AuthError, Caller, token};
 const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
 /// Shortest time between two checks while it waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Most workers that a client can request: the product reads a signed 32-bit number.
+/// Maximum number of workers that a client can request: the product reads a signed 32-bit number.
 const WORKERS: u64 = i32::MAX as u64;
 
 /// The parameters of a login.
@@ -45,7 +45,7 @@ impl LoginRequest {
     fn from_members(members: &Members) -> Result<LoginRequest> {
         let seat_type = match (members.text("licenseShortName")?, members.text("licenceShortName")?) {
             (Some(one), Some(other)) if one != other => {
-                let what = "licenceShortName says something else".to_owned();
+                let what = "conflicts with licenceShortName".to_owned();
                 return Err(BadRequest::BadQuery { name: "licenseShortName", what }.into());
             }
             (one, other) => one.or(other).filter(|name| !name.is_empty()),
@@ -87,7 +87,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
     }));
     let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await?;
     let session =
-        granted_session(&answer).ok_or_else(|| Unavailable::NotServing("the seat is not here yet".to_owned()))?;
+        granted_session(&answer).ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
     let logged_in = LoggedIn {
         username: session.user.to_string(),
         auth_token: token,
@@ -157,7 +157,7 @@ async fn wait(call: &Call, session: u64) -> Result<()> {
         let after = view.state.heads.seq;
         drop(view);
         call.cx.replica.journal(Page { after, limit: 1 }, left).await?;
-        // The journal's own wait may end early; this keeps an early end from becoming a busy loop.
+        // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -185,6 +185,6 @@ pub(super) async fn heartbeat(call: &mut Call) {
     drop(view);
     let command = Command::Seat(SeatCommand::Heartbeat { id });
     if let Err(error) = call.submit(command, b"beat").await {
-        tracing::debug!(?error, "the lease of a session was not renewed");
+        tracing::debug!(?error, "cannot renew a session's lease");
     }
 }

@@ -22,7 +22,7 @@ struct ErrorBody {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// The reply to an error.
+/// The response to an error.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let ErrorBody { status, code, description, violation, headers } = describe(head, api_error);
     let mut body = json!({ "error_code": code, "description": description, "message": description });
@@ -60,10 +60,10 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::TooLate { write: true } => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "unknown_outcome",
-            "there was no response in time, and whether the license was installed is not known: read it first",
+            "the request timed out and the license may have been installed; check before retrying",
         ),
         ApiError::TooLate { write: false } => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "too_late", "there was no response in time; ask another node")
+            error(StatusCode::SERVICE_UNAVAILABLE, "too_late", "the request timed out; try another node")
         }
     }
 }
@@ -72,30 +72,30 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
         BadRequest::UnknownPath => {
-            error(StatusCode::NOT_FOUND, "unknown_uri", format!("there is nothing at {}", shown(&head.shown_path())))
+            error(StatusCode::NOT_FOUND, "unknown_uri", format!("path {} not found", shown(&head.shown_path())))
         }
         BadRequest::WrongMethod { allow } => {
-            error(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", format!("this path knows {allow}")).with(ALLOW, allow)
+            error(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", format!("method not allowed; this path supports {allow}")).with(ALLOW, allow)
         }
-        BadRequest::NotUtf8 => error(bad, "bad_request", "path or query are not UTF-8"),
+        BadRequest::NotUtf8 => error(bad, "bad_request", "the path or query is not valid UTF-8"),
         BadRequest::BadQuery { name, what } => error(bad, "bad_request", format!("parameter {name}: {}", shown(what))),
         BadRequest::BadHeader { name, what } => error(bad, "bad_request", format!("header {name}: {what}")),
         BadRequest::BadBody { what } => error(bad, "bad_request", what.clone()),
-        BadRequest::TooDeep { limit } => error(bad, "bad_request", format!("the body nests deeper than {limit}")),
+        BadRequest::TooDeep { limit } => error(bad, "bad_request", format!("the request body is nested more than {limit} levels deep")),
         BadRequest::TooLarge { limit_bytes } => {
-            error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("the body is larger than {limit_bytes} bytes"))
+            error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("the request body is larger than {limit_bytes} bytes"))
                 .with(CONNECTION, "close")
         }
         BadRequest::TooSlow => {
-            error(StatusCode::REQUEST_TIMEOUT, "too_slow", "the body did not come in time").with(CONNECTION, "close")
+            error(StatusCode::REQUEST_TIMEOUT, "too_slow", "timed out reading the request body").with(CONNECTION, "close")
         }
         BadRequest::CutOff { what } => {
-            error(bad, "bad_request", format!("the body is not whole: {}", shown(what))).with(CONNECTION, "close")
+            error(bad, "bad_request", format!("the request body is incomplete: {}", shown(what))).with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
-            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", "compressed bodies are not read")
+            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", "compressed request bodies are not supported")
         }
-        BadRequest::WrongType { wants } => error(bad, "bad_request", format!("the body is {wants}")),
+        BadRequest::WrongType { wants } => error(bad, "bad_request", format!("the body must be {wants}")),
     }
 }
 
@@ -104,24 +104,24 @@ fn auth_error(auth_error: AuthError) -> ErrorBody {
         error(StatusCode::UNAUTHORIZED, "unauthorized", text).with(WWW_AUTHENTICATE, "Basic realm=\"quartermaster\"")
     };
     match auth_error {
-        AuthError::Anonymous => unauthorized("this needs a credential: Basic, or a token as Bearer"),
+        AuthError::Anonymous => unauthorized("authentication is required; use Basic, or a Bearer token"),
         AuthError::Unreadable => unauthorized("the Authorization header is neither Basic nor Bearer"),
         AuthError::Expired { at } => unauthorized(&token_expired(at)),
-        AuthError::Wrong => unauthorized("user and password, or the token, are not good"),
+        AuthError::Wrong => unauthorized("invalid credentials"),
         AuthError::LockedOut { retry_after_s } => {
-            error(StatusCode::TOO_MANY_REQUESTS, "locked_out", "too many failed logins of this user from this address")
+            error(StatusCode::TOO_MANY_REQUESTS, "locked_out", "too many failed logins for this user from this address")
                 .with(RETRY_AFTER, &retry_after_s.to_string())
         }
         AuthError::Forbidden { needs } => {
-            error(StatusCode::FORBIDDEN, "insufficient_permissions", format!("this needs the right {}", needs.name()))
+            error(StatusCode::FORBIDDEN, "insufficient_permissions", format!("this request requires the `{}` right", needs.name()))
         }
         AuthError::LicenseEnded => error(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the license for accounts has ended, and people are shut out until another one is installed",
+            "the account license has expired; users cannot log in until a valid one is installed",
         ),
         AuthError::Busy => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many passwords wait to be checked; try again")
+            error(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many password checks are in progress; try again")
                 .with(RETRY_AFTER, "1")
         }
     }
@@ -159,7 +159,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
             error(busy, "not_serving", message).with(RETRY_AFTER, "1")
         }
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),
-        Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: read it before you send it again")),
+        Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: check the license before retrying")),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message),
         Unavailable::Membership(_) => error(StatusCode::CONFLICT, "membership", message),
     }

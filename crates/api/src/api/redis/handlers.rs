@@ -1,4 +1,4 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the reply.
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::api::router::Result;
 
 /// The largest number that clients can read.
 const MAX_NUMBER: u64 = u32::MAX as u64;
-/// Largest body that is read on endpoints that take none.
+/// Maximum body size on endpoints that take none.
 const STRAY_BYTES: usize = 8 << 10;
 
 /// Replaces the license in force, and counts the result in the metrics.
@@ -64,8 +64,8 @@ impl InUse {
         InUse { all: usage::shards(&levels), ram, flash, features }
     }
 
-    /// What the rules check before they accept a license: the shards, and the first feature in use that the license
-    /// lacks. One is enough for a refusal, and a log entry must not grow with what slaves report.
+    /// Returns the usage that a new license must cover: the shards, and the first feature in use that it lacks. One is
+    /// enough for a refusal, and a log entry must not grow with what slaves report.
     fn levels(&self, license: &License) -> Vec<Level> {
         let level = |name: &str, value| Level { name: name.into(), value };
         let has = |level: &&Level| license.features().any(|has| in_force::feature_of(&level.name) == Some(&**has));
@@ -79,7 +79,7 @@ impl InUse {
 async fn in_use(view: &View) -> Result<InUse> {
     let state = view.state.clone();
     let result = tokio::task::spawn_blocking(move || InUse::from_state(&state)).await;
-    result.map_err(|error| Unavailable::NotServing(format!("shards could not be added up: {error}")).into())
+    result.map_err(|error| Unavailable::NotServing(format!("cannot count shards: {error}")).into())
 }
 
 pub(super) async fn get(call: &mut Call) -> Result {
@@ -133,12 +133,12 @@ async fn replace(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
     let license = call.read_license(&text(&body)?).await?;
     if license.format != Format::Redis {
-        return Err(LicenseError::Unreadable("it is a license of another product".to_owned()).into());
+        return Err(LicenseError::Unreadable("the license is for another product".to_owned()).into());
     }
     let in_use = in_use(call.view()).await?.levels(&license);
     let request = ReplaceLicense { license: Box::new(license), acknowledged: true, in_use };
     match call.submit(Command::ReplaceLicense(request), &body).await {
-        // the same license again is no change
+        // The same license again is no change.
         Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => Ok(Response::empty(StatusCode::OK)),
         Err(error) => Err(error),
     }
@@ -151,11 +151,11 @@ fn text(body: &[u8]) -> Result<String> {
     match json::parse(body) {
         Ok(Value::Object(mut members)) => match (members.remove("license"), members.keys().next()) {
             (Some(Value::String(text)), None) => Ok(text),
-            (Some(_), None) => Err(wrong("license is a string".to_owned())),
-            (_, Some(other)) => Err(wrong(format!("the object has the single key license, not {other:?}"))),
-            (None, None) => Err(wrong("the object has the single key license, and it is missing".to_owned())),
+            (Some(_), None) => Err(wrong("license must be a string".to_owned())),
+            (_, Some(other)) => Err(wrong(format!("unexpected key {other:?}; the only key is license"))),
+            (None, None) => Err(wrong("the key license is missing".to_owned())),
         },
-        Ok(_) => Err(wrong("the body is JSON, but no object".to_owned())),
+        Ok(_) => Err(wrong("the body must be a JSON object".to_owned())),
         Err(error) => Err(wrong(format!("the body is not JSON: {error}"))),
     }
 }

@@ -1,5 +1,4 @@
-//! Turns forms into commands. `50MB`, `MAX`, `*` and lists of GUIDs are parsed here, so that none of them gets into the
-//! log.
+//! Converts forms to commands. `50MB`, `MAX`, `*` and lists of GUIDs are parsed here, so the log never sees that syntax.
 
 use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
@@ -25,7 +24,7 @@ pub(super) fn pool_changes(name: &str, args: &Args) -> Result<EditPool, ApiError
     let append = match (args.flag("append_slaves")?, args.flag("append_peers")?) {
         (Some(one), Some(other)) if one != other => {
             return Err(wrong(
-                "\"append_slaves\" and \"append_peers\" are two names of one argument: give one of them.",
+                "\"append_slaves\" and \"append_peers\" are aliases; specify only one of them.",
             ));
         }
         (one, other) => one.or(other).unwrap_or(false),
@@ -45,7 +44,7 @@ fn quota(text: &str) -> Result<Quota, ApiError> {
         return Ok(Quota::Max);
     }
     quantity::bytes(text).map(Quota::Bytes).map_err(|_why| {
-        wrong(format!("quota is MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".", shown(text)))
+        wrong(format!("quota must be MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".", shown(text)))
     })
 }
 
@@ -58,7 +57,7 @@ fn members(text: &str) -> Members {
     }
 }
 
-/// What the idempotency key of a new pool is bound to. Its hash is stored, so this text must never change.
+/// Returns the text that a new pool's idempotency key is bound to. Its hash is stored, so it must never change.
 pub(super) fn creation_text(CreatePool { pool, stack, quota, members, description }: &CreatePool) -> String {
     let (quota, members) = (quota_text(*quota), members_text(members));
     format!(
@@ -66,7 +65,7 @@ pub(super) fn creation_text(CreatePool { pool, stack, quota, members, descriptio
     )
 }
 
-/// The same for changes to a pool.
+/// Like [`creation_text`], for changes to a pool.
 pub(super) fn edit_text(EditPool { pool, quota, members, append, description }: &EditPool) -> String {
     let [quota, members] = [quota.map(quota_text), members.as_ref().map(members_text)]
         .map(|text| text.map_or("None".to_owned(), |text| format!("Some({text})")));
@@ -89,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotas_are_read_as_people_write_them() {
+    fn quotas_accept_bytes_units_and_max() {
         assert_eq!(quota("50MB").ok(), Some(Quota::Bytes(52_428_800)));
         assert_eq!(quota("10mb").ok(), Some(Quota::Bytes(10 << 20)));
         assert_eq!(quota("552428800").ok(), Some(Quota::Bytes(552_428_800)));

@@ -25,7 +25,7 @@ pub(super) struct ErrorBody {
     code: Option<&'static str>,
     text: String,
     headers: Vec<(HeaderName, String)>,
-    /// Whether it is certain that a write did not happen.
+    /// True if it is certain that a write did not happen.
     not_done: bool,
 }
 
@@ -45,7 +45,7 @@ impl ErrorBody {
     }
 }
 
-/// The reply to an error. For a 503 or 504, a header says whether it is certain that a write did not happen.
+/// The response to an error. For a 503 or 504, a header says whether it is certain that a write did not happen.
 pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
     let error = describe(head, api_error);
     let status = error.status;
@@ -54,7 +54,7 @@ pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
             request = head.shown_id(),
             path = %head.shown_path(),
             message = error.text,
-            "a request failed"
+            "request failed"
         );
     }
     let mut reply = render_message(mode, &error);
@@ -77,7 +77,7 @@ fn render_message(mode: Mode, error: &ErrorBody) -> Response {
     render::response(mode, error.status, text)
 }
 
-/// The reply to a login without a valid name and password.
+/// The response to a login without a valid name and password.
 pub(super) fn login_failed(mode: Mode, status: StatusCode) -> Response {
     render_message(mode, &failed_login(status))
 }
@@ -95,8 +95,8 @@ pub(super) fn no_target(head: &Head) -> String {
 /// The message for the name of a license file where the node has no license folder.
 pub(super) fn no_license_folder(name: &str) -> String {
     format!(
-        "{}: failed to add because: this node opens no license files, since its setting license_folder is not set. Give \
-         the license as payload.",
+        "{}: failed to add because: this node does not read license files, since license_folder is not set. Send \
+             the license as payload.",
         shown(name)
     )
 }
@@ -106,16 +106,16 @@ pub(super) fn bad_license(problem: &LicenseError) -> String {
     format!("failed to add because: {problem}; {}", problem.hint())
 }
 
-/// The same for one that was put into a form without encoding, which damages it.
+/// Like [`bad_license`], for a license that was damaged by being put into a form without encoding.
 pub(super) fn damaged_license(problem: &LicenseError) -> String {
-    format!("{}. The form is not encoded: with curl, use --data-urlencode payload@FILE.", bad_license(problem))
+    format!("{}. The form is not URL-encoded; with curl, use --data-urlencode payload@FILE.", bad_license(problem))
 }
 
 /// The message for a license file that is not accepted, whatever the reason.
 pub(super) fn no_license_file(name: &str) -> String {
     format!(
-        "{}: failed to add because: it cannot be read. Give the license as payload, or the name of a file in this node's \
-         license folder.",
+        "{}: failed to add because: the file cannot be read. Send the license as payload, or name a file in this node's \
+             license folder.",
         shown(name)
     )
 }
@@ -133,7 +133,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::License(problem) => error(StatusCode::BAD_REQUEST, bad_license(problem)),
         ApiError::TooLate { write } => ErrorBody {
             not_done: !write,
-            ..error(StatusCode::GATEWAY_TIMEOUT, "There was no response in time. Read before you send it again.")
+            ..error(StatusCode::GATEWAY_TIMEOUT, "The request timed out. Check whether it took effect before retrying.")
         },
     }
 }
@@ -157,24 +157,24 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::WrongMethod { allow } => {
             error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed").with(ALLOW, allow.as_str())
         }
-        BadRequest::NotUtf8 => error(bad, "Path or query are not UTF-8."),
+        BadRequest::NotUtf8 => error(bad, "The path or query is not valid UTF-8."),
         BadRequest::BadQuery { name, what } => error(bad, format!("Argument \"{name}\": {}.", shown(what))),
         BadRequest::BadHeader { name, what } => error(bad, format!("Header {name}: {}.", shown(what))),
         BadRequest::BadBody { what } => error(bad, what.as_str()),
-        BadRequest::TooDeep { limit } => error(bad, format!("The body nests deeper than {limit}.")),
+        BadRequest::TooDeep { limit } => error(bad, format!("The request body is nested more than {limit} levels deep.")),
         BadRequest::TooLarge { limit_bytes } => {
             error(StatusCode::PAYLOAD_TOO_LARGE, format!("The request is larger than {limit_bytes} bytes."))
                 .with(CONNECTION, "close")
         }
         BadRequest::TooSlow => {
-            error(StatusCode::REQUEST_TIMEOUT, "The body did not come in time.").with(CONNECTION, "close")
+            error(StatusCode::REQUEST_TIMEOUT, "Timed out reading the request body.").with(CONNECTION, "close")
         }
         BadRequest::CutOff { what } => {
-            error(bad, format!("The body is not whole: {}.", shown(what))).with(CONNECTION, "close")
+            error(bad, format!("The request body is incomplete: {}.", shown(what))).with(CONNECTION, "close")
         }
-        BadRequest::Compressed => error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed bodies are not read."),
+        BadRequest::Compressed => error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed request bodies are not supported."),
         BadRequest::WrongType { wants } => {
-            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("This endpoint reads {wants}."))
+            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("Unsupported content type; expected {wants}."))
         }
     }
 }
@@ -195,14 +195,14 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
         }
         AuthError::LockedOut { retry_after_s } => error(
             StatusCode::TOO_MANY_REQUESTS,
-            format!("Too many failed logins of this user from this address. Try again in {retry_after_s} seconds."),
+            format!("Too many failed logins for this user from this address. Try again in {retry_after_s} seconds."),
         )
         .with(RETRY_AFTER, retry_after_s.to_string()),
         AuthError::Forbidden { needs } => forbidden(needs),
-        AuthError::LicenseEnded => error(StatusCode::FORBIDDEN, "The license that logins need has ended."),
+        AuthError::LicenseEnded => error(StatusCode::FORBIDDEN, "The license for this account has expired."),
         AuthError::Busy => error(
             StatusCode::SERVICE_UNAVAILABLE,
-            "Too many passwords wait to be checked. A session key costs nothing.",
+            "Too many password checks are in progress. Try again, or use a session key.",
         )
         .with(RETRY_AFTER, "1"),
     }

@@ -1,4 +1,4 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the reply.
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
 
 use hyper::{Method, StatusCode};
 use quartermaster_core::domain::account::user::Right;
@@ -21,7 +21,7 @@ use crate::api::error::{ApiError, BadRequest};
 use crate::api::pipeline::count_error;
 use crate::api::router::Result;
 
-/// How many bytes percent-encoding makes of one at most: a form may be that many times as long as the license in it.
+/// Percent-encoding turns one byte into at most three, so a form can be three times as long as the license in it.
 const ENCODED_BYTES: usize = 3;
 
 /// Handles a request. Errors after the form was read have the format that the form asks for.
@@ -89,7 +89,7 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
             check(takes)?;
             if args.flag("is_active")? == Some(false) {
                 return Err(wrong(
-                    "A group ceases to be active when another one is activated: POST is_active=1 there.",
+                    "A group is deactivated by activating another one: POST is_active=1 to that group.",
                 ));
             }
             let answer = call.submit(Command::ActivateGroup { group: name.into() }, b"is_active").await?;
@@ -150,7 +150,7 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
     }
 }
 
-/// The entry in the reply to a write.
+/// The entry in the response to a write.
 enum ResponseEntry<'a> {
     /// None: the feed is empty.
     Nothing,
@@ -160,7 +160,7 @@ enum ResponseEntry<'a> {
     Changed(&'a str),
 }
 
-/// The reply to a write, from the state that includes it.
+/// The response to a write, from the state that includes it.
 async fn respond(call: &Call, view: &View, mode: Mode, what: ResponseEntry<'_>) -> Result {
     let state = &view.state;
     let context = RenderContext::new(state, collection(call)?, call.caller());
@@ -217,7 +217,7 @@ async fn add_license(call: &mut Call, args: &Args, mode: Mode) -> Result {
     }
 }
 
-/// Whether a problem can come from a text that was changed on its way.
+/// Returns true if the error could be caused by text that was mangled in transit.
 fn is_damaged(problem: &LicenseError) -> bool {
     matches!(problem, LicenseError::Unreadable(_) | LicenseError::BadSignature { .. })
 }
@@ -240,7 +240,7 @@ async fn as_sent(call: &Call, args: &Args, payload: &str) -> String {
     payload.to_owned()
 }
 
-/// The reply to an installation. It has the license text only for callers who may read it.
+/// The response to an installation. It has the license text only for callers who may read it.
 async fn installed(call: &Call, answer: &Reply, id: &LicenseId, mode: Mode) -> Result {
     let state: &State = &answer.view.state;
     let license = state.licensing.licenses.get(id).ok_or_else(|| missing("license"))?;

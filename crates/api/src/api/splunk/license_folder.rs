@@ -1,8 +1,7 @@
-//! The license folder: `name` of `POST licenser/licenses` is a path on the server. It is accepted only inside one
-//! folder that the operator configures, and not at all without one.
+//! Reads license files by name. The `name` argument of `POST licenser/licenses` is a path on the server, and is accepted
+//! only inside a folder that the operator configures.
 //!
-//! A file that is missing, not allowed or not readable gives the same error, so that clients cannot learn what else is
-//! on the disk.
+//! Missing, forbidden and unreadable files all give the same error, so that clients cannot probe the disk.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -16,12 +15,12 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, fstat, openat};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct NotThere;
 
-/// The text of a file in the folder, of `most` bytes at most.
+/// Reads a text file in the folder, up to a maximum size.
 pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, NotThere> {
     let path = inside(folder, name).ok_or(NotThere)?;
     let open = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = open_below(folder, &path, open).map_err(|error| {
-        tracing::info!(%error, ?path, "a file of the license folder cannot be opened");
+        tracing::info!(%error, ?path, "cannot open a file in the license folder");
         NotThere
     })?;
     let about = fstat(&file).map_err(|_io| NotThere)?;
@@ -30,15 +29,15 @@ pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, Not
         return Err(NotThere);
     }
     let mut bytes = Vec::new();
-    // the file may have grown since, so the read is limited, too
+    // The file may have grown since the check, so limit the read too.
     let mut bounded = File::from(file).take(most as u64 + 1);
     bounded.read_to_end(&mut bytes).map_err(|_io| NotThere)?;
     let text = text::decode(&bytes).map_err(|_not_text| NotThere)?;
     if bytes.len() > most { Err(NotThere) } else { Ok(text.into_owned()) }
 }
 
-/// Opens one part of the path after the other, and follows no link: so nothing leads out of the folder, even if files
-/// change meanwhile. `openat2` does this in one call, but only on Linux, and systemd's `RestrictSUIDSGID` forbids it.
+/// Opens the path one component at a time without following links, so that it cannot escape the folder even if files
+/// change concurrently. `openat2` does this in one call, but only on Linux, and systemd's `RestrictSUIDSGID` forbids it.
 fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
     let folder = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
     path.iter().try_fold(folder, |above, name| openat(&above, name, flags | OFlags::NOFOLLOW, Mode::empty()))

@@ -1,5 +1,4 @@
-//! Splunk's licenser API, after the documentation of Splunk Enterprise 6.2: Atom and JSON under `/services` and
-//! `/servicesNS`.
+//! Splunk's licenser API, as documented for Splunk Enterprise 6.2: Atom and JSON under `/services` and `/servicesNS`.
 //!
 //! `docs/dialects/splunk.md` describes each endpoint as the vendor documents it and as real clients use it, with every
 //! deviation.

@@ -10,12 +10,12 @@ use crate::api::Call;
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::request::{Head, split_query};
 
-/// Most arguments of a request.
+/// Maximum number of arguments of a request.
 const ARGUMENTS: usize = 200;
-/// Longest text of a client that a message repeats, in characters.
+/// Maximum length of client input that a message quotes.
 const SHOWN_CHARS: usize = 100;
 
-/// The format of a reply.
+/// The format of a response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Mode {
     /// Atom.
@@ -58,10 +58,10 @@ pub(super) fn wrong(what: impl Into<String>) -> ApiError {
 fn pairs(body: &[u8]) -> Result<Vec<(String, String)>, ApiError> {
     let count = body.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).count();
     if count > ARGUMENTS {
-        return Err(wrong(format!("There are {count} arguments; at most {ARGUMENTS} are read.")));
+        return Err(wrong(format!("Too many arguments: {count}; the limit is {ARGUMENTS}.")));
     }
     let text = std::str::from_utf8(body).ok().and_then(|text| split_query(text.trim_ascii()));
-    text.ok_or_else(|| wrong("The form is not UTF-8."))
+    text.ok_or_else(|| wrong("The form is not valid UTF-8."))
 }
 
 impl Args {
@@ -82,7 +82,7 @@ impl Args {
             if call.head.method == Method::POST {
                 args.pairs.extend(pairs(&body)?);
             } else {
-                // The query wins, and a body that is no form is ignored.
+                // The query takes precedence, and a body that is not a form is ignored.
                 let mut form = pairs(&body).unwrap_or_default();
                 form.retain(|(name, _)| LIST_ARGS.contains(&name.as_str()) || COMMON_ARGS.contains(&name.as_str()));
                 form.retain(|(name, _)| call.head.param(name).is_none());
@@ -93,13 +93,13 @@ impl Args {
         Ok(args)
     }
 
-    /// The value of an argument whose text was put into the form as it is, without encoding: there, a `+` is no space.
+    /// Returns an argument's raw value, for text that was pasted into the form unencoded, where `+` is not a space.
     pub(super) fn pasted(&self, name: &str) -> Option<String> {
         let text = std::str::from_utf8(&self.form).ok()?.trim_ascii().replace('+', "%2B");
         split_query(&text)?.into_iter().find(|(key, _)| key == name).map(|(_, value)| value)
     }
 
-    /// Whether the form contains what every encoding replaces.
+    /// Returns true if the form contains characters that any encoder would have escaped.
     pub(super) fn is_pasted(&self) -> bool {
         self.form.trim_ascii().iter().any(|byte| byte.is_ascii_whitespace() || b"<>\"".contains(byte))
     }
@@ -144,7 +144,7 @@ impl Args {
         match value.to_ascii_lowercase().as_str() {
             "1" | "true" | "t" | "yes" | "on" => Ok(Some(true)),
             "0" | "false" | "f" | "no" | "off" => Ok(Some(false)),
-            _ => Err(wrong(format!("Argument \"{name}\" is a Boolean (1 or 0), not \"{}\".", shown(value)))),
+            _ => Err(wrong(format!("Argument \"{name}\" must be a Boolean (1 or 0), not \"{}\".", shown(value)))),
         }
     }
 
@@ -155,7 +155,7 @@ impl Args {
     /// With the first argument that is unknown, or all that are missing.
     pub(super) fn check(&self, takes: &[Arg]) -> Result<(), ApiError> {
         if self.pairs.len() > ARGUMENTS {
-            return Err(wrong(format!("There are {} arguments; at most {ARGUMENTS} are read.", self.pairs.len())));
+            return Err(wrong(format!("Too many arguments: {}; the limit is {ARGUMENTS}.", self.pairs.len())));
         }
         let known = |name: &str| {
             name.starts_with('_')
@@ -182,7 +182,7 @@ impl Args {
     pub(super) fn either(&self, old: &str, new: &str) -> Result<Option<&str>, ApiError> {
         match (self.one(old)?, self.one(new)?) {
             (Some(one), Some(other)) if one != other => {
-                Err(wrong(format!("\"{old}\" and \"{new}\" are two names of one argument: give one of them.")))
+                Err(wrong(format!("\"{old}\" and \"{new}\" are aliases; specify only one of them.")))
             }
             (one, other) => Ok(one.or(other)),
         }

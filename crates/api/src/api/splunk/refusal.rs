@@ -1,5 +1,5 @@
-//! The messages of this dialect for refusals. No match has a `_` arm, so that a new refusal stops the build until it is
-//! handled here.
+//! Splunk's statuses and messages for refusals, where they differ from the shared ones. No match has a `_` arm, so a new
+//! refusal does not compile until it is handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -39,26 +39,26 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
             bad(format!("failed to add because: it is signed by a key that is not trusted here: {}", shown(key)))
         }
         Refusal::KeyDistrusted { key, since } => {
-            bad(format!("failed to add because: key {} is trusted no more since {since}", shown(key)))
+            bad(format!("failed to add because: key {} has not been trusted since {since}", shown(key)))
         }
         Refusal::LicenseRevoked { license } => bad(format!(
-            "failed to add because: license {} was revoked, which is for ever. Ask its issuer for a new one.",
+            "failed to add because: license {} was permanently revoked. Ask the issuer for a new one.",
             hex(license).to_ascii_uppercase()
         )),
         Refusal::LicenseSuperseded { number, newest } => bad(format!(
-            "failed to add because: this is issue {number} of the license, and issue {newest} was installed before"
+            "failed to add because: issue {number} of this license is superseded by issue {newest}"
         )),
         Refusal::LicenseRemovedForGood { license } => bad(format!(
-            "failed to add because: license {} was removed, and says that it cannot be added again",
+            "failed to add because: license {} was removed, and its terms do not allow adding it again",
             hex(license).to_ascii_uppercase()
         )),
-        Refusal::NotYetValid { starts } => bad(format!("failed to add because: the license begins at {starts}")),
+        Refusal::NotYetValid { starts } => bad(format!("failed to add because: the license is not valid until {starts}")),
         Refusal::OtherCluster { license, cluster } => bad(format!(
-            "failed to add because: the license is for cluster {}, and this one is {}",
+            "failed to add because: the license is for cluster {}, but this is cluster {}",
             shown(license),
             shown(cluster)
         )),
-        Refusal::TrialUsed => bad("The trial was granted once in this cluster's life already: install a license."),
+        Refusal::TrialUsed => bad("This cluster has already used its trial. Install a license."),
         Refusal::BadStack { stack, group } => {
             bad(format!("failed to add because: stack {} cannot be in group {}", shown(stack), shown(group)))
         }
@@ -67,44 +67,44 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
             shown(group)
         )),
         Refusal::GroupUnavailable { group } => bad(format!(
-            "Group {} cannot be activated: it has no license, or is a trial that was left. Install a license of it first.",
+            "Cannot activate group {}: it has no license, or is a trial that has been deactivated. Install a license for it first.",
             shown(group)
         )),
-        Refusal::NoSuchStack { stack } => bad(format!("There is no stack {}: see licenser/stacks.", shown(stack))),
+        Refusal::NoSuchStack { stack } => bad(format!("Stack {} not found. Install a license for it first, or see licenser/stacks.", shown(stack))),
         Refusal::PoolExists { pool } => conflict(format!("An object with name={} already exists", shown(pool))),
         Refusal::PoolIsFixed { pool: _, stack } => bad(format!("Can't edit a pool in stack: {}", shown(stack))),
         Refusal::StackNotPoolable { stack } => bad(format!("Can't create a pool in stack: {}", shown(stack))),
         Refusal::MaxPoolExists { pool } => bad(format!(
-            "Pool {} has quota MAX already, and a stack has one such pool: give a number of bytes.",
+            "Pool {} already has the quota MAX, and a stack can have only one such pool. Specify a number of bytes.",
             shown(pool)
         )),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => bad(format!(
-            "quota of {asked_bytes} bytes exceeds what the other pools of the stack leave: {free_bytes} bytes. Shrink or \
-             delete another pool first."
+            "quota of {asked_bytes} bytes exceeds the {free_bytes} bytes left in the stack. Shrink or delete another \
+                 pool first."
         )),
         Refusal::CatchAllExists { pool } => {
-            bad(format!("Pool {} takes all slaves (*) already: name slaves, or take * out of it first.", shown(pool)))
+            bad(format!("Pool {} already accepts all slaves (*). List the slaves by name, or remove * from that pool first.", shown(pool)))
         }
         Refusal::SlaveInOtherPool { slave, pool } => {
-            bad(format!("Slave {} is named by pool {}: take it out of that one first.", shown(slave), shown(pool)))
+            bad(format!("Slave {} already belongs to pool {}. Remove it from that pool first.", shown(slave), shown(pool)))
         }
         Refusal::BadName { what, name } => bad(format!(
-            "\"{}\" is no name for a {what}: 1 to 100 characters, no control characters, no slash.",
+            "\"{}\" is not a valid {what} name: use 1 to 100 characters without slashes or control characters.",
             shown(name)
         )),
-        Refusal::OutOfRange { what, asked, least, most } => bad(format!("{what} is {least} to {most}, not {asked}.")),
+        Refusal::OutOfRange { what, asked, least, most } => bad(format!("{what} must be between {least} and {most}, not {asked}.")),
         Refusal::TooMany { what, limit } => {
-            conflict(format!("There are {limit} {what} already, which is the most: remove some first."))
+            conflict(format!("Limit of {limit} {what} reached. Remove some first."))
         }
         Refusal::CredentialStale => error(StatusCode::UNAUTHORIZED, "call not properly authenticated"),
         Refusal::IdempotencyMismatch { key } => error(
             StatusCode::UNPROCESSABLE_ENTITY,
-            format!("Idempotency-Key {} came with another request before.", shown(key)),
+            format!("Idempotency-Key {} was already used for a different request.", shown(key)),
         ),
         Refusal::RuleBroken { .. } => conflict(
-            "A rule failed on this request; nothing was changed. This is a bug: report it with the node's log.",
+            "An internal error occurred; nothing was changed. This is a bug; please report it and include the node's log.",
         ),
-        // no endpoint of this dialect causes these, so they have the messages that all dialects share
+        // No endpoint of this dialect causes these, so they use the shared messages.
         Refusal::ClusterState { .. }
         | Refusal::RulesUnknown { .. }
         | Refusal::KeyExists { .. }

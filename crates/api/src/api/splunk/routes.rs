@@ -1,5 +1,5 @@
-//! The table of all endpoints: those of Splunk Enterprise 6.2, and those that later clients call. Parsing, rights,
-//! arguments and `eai:attributes` are based on it, and a test compares `docs/dialects/splunk.md` with it.
+//! The table of all endpoints: those of Splunk Enterprise 6.2, plus those that later clients call. It drives parsing,
+//! rights, arguments and `eai:attributes`, and a test compares it with `docs/dialects/splunk.md`.
 
 use std::sync::LazyLock;
 
@@ -11,7 +11,7 @@ use crate::api::error::BadRequest;
 use crate::api::request::Head;
 use crate::api::router::{Route, Router, later};
 
-/// What a collection holds.
+/// The kind of entries in a collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// License groups, each of which says which stacks work together.
@@ -43,13 +43,12 @@ pub enum Kind {
 /// A collection under the name that a client uses for it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Collection {
-    /// What it holds.
     pub kind: Kind,
-    /// Its path after `/services/`.
+    /// The path after `/services/`.
     pub path: &'static str,
     /// The feed's title.
     pub title: &'static str,
-    /// Whether its entries' links have the namespace `nobody/system`.
+    /// True if its entries' links have the namespace `nobody/system`.
     pub namespaced: bool,
     /// Relations of its entries beyond `alternate`.
     pub links: &'static [&'static str],
@@ -139,7 +138,7 @@ pub(super) fn licenser_endpoints() -> impl Iterator<Item = &'static str> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arg {
     pub name: &'static str,
-    /// Whether the request is refused without it.
+    /// True if the request is refused without it.
     pub required: bool,
 }
 
@@ -173,7 +172,7 @@ pub const LIST_ARGS: [&str; 8] = ["count", "f", "offset", "search", "sort_dir", 
 /// Arguments of every endpoint.
 pub const COMMON_ARGS: [&str; 2] = ["consistency", "output_mode"];
 
-/// What an endpoint does.
+/// The operation of an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// Exchanges a name and a password for a session key.
@@ -186,7 +185,7 @@ pub enum Action {
     New,
     /// Does nothing, because there is nothing to reload: clients always see the current state.
     Reload,
-    /// The same for one entry.
+    /// Like `Reload`, for one entry.
     ReloadOne,
     /// Shows who may do what with an entry.
     Acl,
@@ -206,7 +205,7 @@ pub enum Action {
     EditLocal,
 }
 
-/// Which path of a collection an endpoint has.
+/// The position of an endpoint's path within its collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     /// The collection itself.
@@ -229,11 +228,9 @@ pub struct Endpoint {
     pub route: Route,
     /// The collection; `None` for the login.
     pub collection: Option<&'static Collection>,
-    /// Which path of the collection it has.
     pub shape: Shape,
-    /// What it does.
     pub action: Action,
-    /// Its own arguments.
+    /// The arguments specific to this endpoint.
     pub takes: &'static [Arg],
 }
 
@@ -271,12 +268,12 @@ fn of_path(head: &Head) -> Option<&'static Endpoint> {
     template.methods().next().and_then(|method| template.route(method)).map(endpoint)
 }
 
-/// Whether a path is that of a collection, where the error for a wrong method differs from that of other paths.
+/// Returns true if a path is that of a collection, where the error for a wrong method differs from that of other paths.
 pub(super) fn is_collection(head: &Head) -> bool {
     of_path(head).is_some_and(|endpoint| endpoint.shape == Shape::Collection)
 }
 
-/// Whether a request is a login.
+/// Returns true if a request is a login.
 pub(super) fn is_login(head: &Head) -> bool {
     head.method == hyper::Method::POST && of_path(head).is_some_and(|endpoint| endpoint.collection.is_none())
 }
@@ -445,12 +442,12 @@ fn endpoint_of(
         Action::List | Action::Show | Action::New | Action::Reload | Action::ReloadOne | Action::Acl | Action::Login
     );
     let right = if changes { collection.write_right() } else { None };
-    // leaked on purpose: it is made once, and needed until the process ends
+    // Leaked on purpose: it is made once, and needed until the process ends.
     let path = format!("/services/{}{tail}", collection.path).leak();
     let own = matches!(collection.kind, Kind::CurrentUser | Kind::Users);
     let needs = if own { Needs::Authenticated } else { Needs::Right(right.unwrap_or(Right::View)) };
     let mut route = row(method, path, needs);
-    // these go through all slaves
+    // These go through all slaves.
     route.is_long = action == Action::List && matches!(collection.kind, Kind::Slaves | Kind::Pools);
     Endpoint { route, collection: Some(collection), shape, action, takes }
 }

@@ -1,4 +1,4 @@
-//! Credentials of this dialect: `Authorization: Splunk KEY`, Basic, Bearer, or the session cookie; and logins.
+//! Splunk logins and credentials: `Authorization: Splunk KEY`, Basic, Bearer, or the session cookie.
 
 use hyper::header::{AUTHORIZATION, COOKIE};
 use hyper::{HeaderMap, StatusCode};
@@ -16,7 +16,7 @@ use crate::auth::{AuthError, Credentials};
 /// The cookie's name, the same on every node: if nodes share one address, the cookie of one must be valid on the next.
 /// The vendor names it after the port of its default listener.
 const COOKIE_NAME: &str = "splunkd_8089";
-/// What every name of a session cookie begins with.
+/// The prefix of every session cookie's name.
 const COOKIE_PREFIX: &str = "splunkd_";
 
 /// The credential that a request carries: the header if there is one, else the cookie.
@@ -47,7 +47,7 @@ fn cookie(headers: &HeaderMap) -> Option<String> {
     keys.filter(|key| !key.is_empty()).map(str::to_owned).next()
 }
 
-/// Whether a request has a session key or token, valid or not. The two kinds of 401 depend on it.
+/// Returns true if a request has a session key or token, valid or not. The two kinds of 401 depend on it.
 pub(super) fn is_token(headers: &HeaderMap) -> bool {
     matches!(credentials(headers), Ok(Credentials::Token(_)))
 }
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_say_who_one_is_is_read() {
+    fn every_kind_of_credential_is_parsed() {
         assert_eq!(token(&[("authorization", "Splunk abc")]).as_deref(), Some("abc"));
         assert_eq!(token(&[("authorization", "splunk  abc")]).as_deref(), Some("abc"));
         assert_eq!(token(&[("authorization", "Bearer abc")]).as_deref(), Some("abc"));

@@ -114,7 +114,7 @@ pub(super) struct Days {
     /// The days that the state has at the report's position, with all late reports so far.
     retained: Map<Day, DayTotals>,
     period: Period,
-    /// What was held when the open day began, if that was before rules 7. Since then the state counts it.
+    /// The seats held at the start of the open day, if it began before rules 7. Since then the state tracks this itself.
     carried: Map<Name, Tally>,
     /// The last record that closed a day.
     closed_by: u64,

@@ -23,7 +23,7 @@ pub(super) struct Excerpt {
     draft: Option<Draft>,
     /// The last record of the period that older rules chained by its bytes, so that it cannot be left out.
     too_old: Option<u64>,
-    /// Where it ends, if that is before the report's position.
+    /// The end of the excerpt, if it is before the report's position.
     end: Option<Chain>,
 }
 

@@ -30,7 +30,7 @@ const CHUNK: usize = 1_000;
 pub(super) struct Watch<'a> {
     record: &'a Record,
     subjects: Vec<Subject>,
-    /// Whether the record is a refusal, and its actor has not succeeded since.
+    /// True if the record is a refusal, and its actor has not succeeded since.
     is_open: bool,
     /// The seats that caused the refusal, until the first of them is returned, or else the record's own seat.
     holders: BTreeMap<u64, Arc<Session>>,

@@ -19,9 +19,9 @@ use crate::api::native::schema;
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
-/// How long the answer to a new time zone may wait for the new end of the open day.
+/// Maximum time that the response to a zone change waits for the open day's new end.
 const DAY_MOVES: Duration = Duration::from_millis(500);
-/// How often it looks.
+/// The polling interval during that wait.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
@@ -74,7 +74,7 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     }
     let mut settings = all(&view.state);
     if moves && call.head.dry_run {
-        // only the leader knows it, once it has moved
+        // Only the leader knows it, once it has moved.
         settings.day_ends = None;
     }
     Ok(response(&settings))

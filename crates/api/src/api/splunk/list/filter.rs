@@ -8,9 +8,9 @@ use crate::api::splunk::params::{shown, wrong};
 use crate::api::splunk::render::value::{Content, Value};
 use crate::api::wildcard;
 
-/// Longest search, in characters.
+/// Maximum length of a search in characters.
 const SEARCH_CHARS: usize = 1_000;
-/// Most terms of a search.
+/// Maximum number of terms of a search.
 const TERMS: usize = 32;
 
 /// Categories of messages that later versions renamed, and their new names. A search finds them by both.
@@ -39,10 +39,10 @@ impl Search {
     /// When it is too long, a quotation does not end, or `OR` or `NOT` lacks a term.
     pub(in crate::api::splunk) fn parse(text: &str) -> Result<Search, ApiError> {
         if text.chars().count() > SEARCH_CHARS {
-            return Err(wrong(format!("search has at most {SEARCH_CHARS} characters.")));
+            return Err(wrong(format!("search can have at most {SEARCH_CHARS} characters.")));
         }
         let bad = |why: &str| wrong(format!("search \"{}\": {why}.", shown(text)));
-        let words = words(text).ok_or_else(|| bad("a quotation does not end"))?;
+        let words = words(text).ok_or_else(|| bad("unterminated quote"))?;
         if words.len() > TERMS {
             return Err(bad("too many terms"));
         }
@@ -51,7 +51,7 @@ impl Search {
         for word in &words {
             match word.as_str() {
                 "OR" if !not && any.last().is_some_and(|terms: &Vec<Term>| !terms.is_empty()) => any.push(Vec::new()),
-                "OR" => return Err(bad("OR stands between two terms")),
+                "OR" => return Err(bad("OR must be between two terms")),
                 "AND" => {}
                 "NOT" => not = !not,
                 word => {
@@ -61,17 +61,17 @@ impl Search {
             }
         }
         if not || (any.len() > 1 && any.last().is_some_and(Vec::is_empty)) {
-            return Err(bad("it ends where a term should follow"));
+            return Err(bad("expected a term at the end"));
         }
         Ok(Search { any })
     }
 
-    /// Whether every entry matches.
+    /// Returns true if every entry matches.
     pub(in crate::api::splunk) fn is_all(&self) -> bool {
         self.any.iter().all(Vec::is_empty)
     }
 
-    /// Whether an entry matches.
+    /// Returns true if an entry matches.
     pub(in crate::api::splunk) fn matches(&self, name: &str, content: &Content) -> bool {
         self.any.iter().any(|terms| terms.iter().all(|term| term.matches(name, content)))
     }
@@ -103,7 +103,7 @@ impl Term {
         found != self.not
     }
 
-    /// Whether it looks at this field.
+    /// Returns true if it looks at this field.
     fn may_mean(&self, field: &str) -> bool {
         self.field.as_deref().is_none_or(|own| own == field)
     }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_search_is_refused() {
+    fn invalid_searches_are_rejected() {
         let long = "x".repeat(SEARCH_CHARS + 1);
         let many = "x ".repeat(TERMS + 1);
         for search in ["\"open", "OR web", "web OR", "NOT", "NOT OR x", &long, &many] {
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn stars_do_not_take_for_ever() {
+    fn wildcards_do_not_backtrack_exponentially() {
         let text = "a".repeat(1_000);
         assert!(!wildcard::matches(&format!("{}b", "a*".repeat(400)), &text));
         assert!(

@@ -22,34 +22,33 @@ use super::routes::{Collection, Kind};
 use crate::api::response::Response;
 use crate::auth::Caller;
 
-/// How many rows are read before other tasks may run.
+/// Number of rows that are read before yielding to other tasks.
 const ROWS_PER_YIELD: usize = 500;
-/// Longest list that is written to memory as a whole.
+/// Maximum number of rows in a list that is buffered in memory.
 const SHORT_ROWS: usize = 1_000;
-/// How many rows a pass keeps if the order is not that of the state: three megabytes of names. A longer list takes one
-/// pass for each such number of rows.
+/// Maximum number of rows that a sorting pass keeps, about three megabytes of names. Longer lists take several passes.
 const KEPT_ROWS: usize = 20_000;
 
-/// The page size in the reply to a client that asked for all entries, as the product writes it. Clients divide by it.
+/// The page size in the response to a client that asked for all entries, as the product writes it. Clients divide by it.
 const ALL_PER_PAGE: usize = 10_000_000;
 
 /// A request for a list.
 pub(super) struct ListRequest {
     /// The state to read.
     pub(super) view: View,
-    /// What to list.
+    /// The collection to list.
     pub(super) collection: &'static Collection,
-    /// Who asks.
+    /// The authenticated caller.
     pub(super) caller: Caller,
     /// The filter, the order and the page.
     pub(super) query: ListQuery,
     /// The base URL of all links.
     pub(super) base: String,
-    /// The format of the reply.
+    /// The format of the response.
     pub(super) mode: Mode,
 }
 
-/// The reply to a request for a list. A long list is streamed.
+/// The response to a request for a list. A long list is streamed.
 pub(super) async fn reply(request: ListRequest) -> Response {
     let mode = request.mode;
     if is_short(&request) {
@@ -75,7 +74,7 @@ fn is_short(request: &ListRequest) -> bool {
     let state = &request.view.state;
     let context = RenderContext::new(state, request.collection, &request.caller);
     let rows = request.query.count.unwrap_or(usize::MAX).min(context.size());
-    // a pool names each slave that used it
+    // A pool names each slave that used it.
     let used_by = if request.collection.kind == Kind::Pools { state.slaves.len() } else { 0 };
     rows.saturating_add(used_by) <= SHORT_ROWS
 }
@@ -194,9 +193,9 @@ fn key(context: &RenderContext<'_>, query: &ListQuery, order: &Order, row: &Row<
     order.key(&sorted_by(context, query, row))
 }
 
-/// How many rows match, and the requested order unless they are in it already.
+/// Returns the number of matching rows, and the requested order unless they are already in it.
 async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Option<Order>) {
-    // the names of messages mean nothing, so unless the client asks for an order, messages are listed by subject
+    // The names of messages mean nothing, so unless the client asks for an order, messages are listed by subject.
     let any_order = context.collection.kind == Kind::Messages && !query.ordered;
     let numbers = query.sort_mode == SortMode::Auto && !any_order && are_numbers(context, query).await;
     let order = Order::new(query, numbers);
@@ -213,7 +212,7 @@ async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Optio
     (total, (!in_order).then_some(order))
 }
 
-/// Whether all rows are sorted by numbers. Stops at the first one that is not.
+/// Returns true if all rows are sorted by numbers. Stops at the first one that is not.
 async fn are_numbers(context: &RenderContext<'_>, query: &ListQuery) -> bool {
     for (at, row) in rows(context, query).enumerate() {
         if number(&sorted_by(context, query, &row)).is_none() {

@@ -1,4 +1,4 @@
-//! The query of a list: filter, then sort, then page.
+//! Parses the filter, sort order and page of a list request.
 
 use super::filter::Search;
 use crate::api::error::ApiError;
@@ -11,7 +11,7 @@ const PAGE: usize = 30;
 /// Most field filters of a request.
 const FIELD_FILTERS: usize = 100;
 
-/// How values are compared.
+/// The comparison used for sorting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::api::splunk) enum SortMode {
     /// As numbers if all of them are, else as text without case.
@@ -24,24 +24,22 @@ pub(in crate::api::splunk) enum SortMode {
     Num,
 }
 
-/// Which entries of a list a client requests, and in which order.
+/// The filter, sort order and page of a list request.
 #[derive(Debug, Clone)]
 pub(in crate::api::splunk) struct ListQuery {
-    /// How many entries; `None` is all.
+    /// The page size, or `None` for all entries.
     pub(in crate::api::splunk) count: Option<usize>,
-    /// How many entries to skip.
+    /// The number of entries to skip.
     pub(in crate::api::splunk) offset: usize,
-    /// Which entries.
     pub(in crate::api::splunk) search: Search,
     /// The key to sort by; `None` is the name.
     pub(in crate::api::splunk) sort_key: Option<String>,
-    /// Whether the largest value comes first.
+    /// True if the largest value comes first.
     pub(in crate::api::splunk) descending: bool,
-    /// How values are compared.
     pub(in crate::api::splunk) sort_mode: SortMode,
-    /// Whether the client asked for an order.
+    /// True if the client asked for an order.
     pub(in crate::api::splunk) ordered: bool,
-    /// Which keys of the content are shown; empty: all.
+    /// The content keys to include. If empty, all are included.
     pub(in crate::api::splunk) fields: Vec<String>,
 }
 
@@ -55,13 +53,13 @@ impl ListQuery {
         if fields.len() > FIELD_FILTERS {
             return Err(wrong(format!("at most {FIELD_FILTERS} fields can be named with \"f\".")));
         }
-        // it allows a shorter reply, but there is nothing to leave out here, so that it is only checked
+        // `summarize` allows a shorter response, but there is nothing to omit, so it is only validated.
         args.flag("summarize")?;
         let sort_key = args.one("sort_key")?.filter(|key| !key.is_empty());
         let descending = match args.one("sort_dir")? {
             None | Some("asc" | "") => false,
             Some("desc") => true,
-            Some(other) => return Err(wrong(format!("sort_dir is asc or desc, not \"{}\".", shown(other)))),
+            Some(other) => return Err(wrong(format!("sort_dir must be asc or desc, not \"{}\".", shown(other)))),
         };
         let sort_mode = match args.one("sort_mode")? {
             None | Some("auto" | "") => SortMode::Auto,
@@ -69,7 +67,7 @@ impl ListQuery {
             Some("alpha_case") => SortMode::AlphaCase,
             Some("num") => SortMode::Num,
             Some(other) => {
-                return Err(wrong(format!("sort_mode is auto, alpha, alpha_case or num, not \"{}\".", shown(other))));
+                return Err(wrong(format!("sort_mode must be auto, alpha, alpha_case or num, not \"{}\".", shown(other))));
             }
         };
         Ok(ListQuery {
@@ -97,12 +95,12 @@ fn count(text: Option<&str>) -> Result<Option<usize>, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(Some(PAGE)) };
     match text.trim().parse::<i64>() {
         Ok(count) => Ok(usize::try_from(count).ok().filter(|count| *count > 0)),
-        Err(_) => Err(wrong(format!("count is a whole number, not \"{}\"; 0 is all.", shown(text)))),
+        Err(_) => Err(wrong(format!("count must be a whole number, not \"{}\"; 0 means all.", shown(text)))),
     }
 }
 
 fn offset(text: Option<&str>) -> Result<usize, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(0) };
     let offset = text.trim().parse::<usize>().ok();
-    offset.ok_or_else(|| wrong(format!("offset is a whole number from 0 on, not \"{}\".", shown(text))))
+    offset.ok_or_else(|| wrong(format!("offset must be a non-negative whole number, not \"{}\".", shown(text))))
 }

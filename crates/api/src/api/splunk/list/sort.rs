@@ -1,14 +1,14 @@
-//! The order of a list, and its next rows in that order. Only a limited number of rows is kept, however many there are.
+//! Sorts a list in passes. Each pass finds the next rows in order, and keeps only a bounded number in memory.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::query::{ListQuery, SortMode};
 
-/// Longest sort key, in characters: a pool may name ten thousand slaves.
+/// Maximum length of a sort key in characters. A pool's list of slaves can be very long.
 const KEY_CHARS: usize = 200;
 
-/// How keys are compared.
+/// The direction and comparison of a sort.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::api::splunk) struct Order {
     numeric: bool,
@@ -16,7 +16,7 @@ pub(in crate::api::splunk) struct Order {
     descending: bool,
 }
 
-/// What a row is sorted by. Keys of the same order compare like their rows.
+/// A row's sort key. Keys built with the same order compare like their rows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::api::splunk) enum Key {
     /// The smallest comes first.
@@ -172,7 +172,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn passes_give_what_sorting_all_would_and_keep_no_more_than_they_may(
+        fn passes_match_a_full_sort_within_the_memory_limit(
             texts in proptest::collection::vec("[a-cA-C0-9]{0,3}", 0..200),
             most in 1_usize..20,
             kind in 0_u8..8,

@@ -1,5 +1,5 @@
-//! The rows of each collection, in the order of the state. They are made into entries one by one, so that a list of a
-//! million slaves is never in memory as a whole.
+//! Iterates over the rows of each collection in state order. Rows are converted to entries one at a time, so a list of a
+//! million slaves is never held in memory.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(in crate::api::splunk) enum Row<'a> {
     User(&'a Name),
 }
 
-/// What entries are made from: one state, for one caller.
+/// The state and the caller from which entries are built.
 pub(in crate::api::splunk) struct RenderContext<'a> {
     /// The state.
     pub(in crate::api::splunk) state: &'a State,
@@ -58,7 +58,7 @@ pub(in crate::api::splunk) struct RenderContext<'a> {
     pub(in crate::api::splunk) sized: Map<Name, u64>,
     /// The license master's id as a slave of its own.
     pub(in crate::api::splunk) master: Name,
-    /// Who asks.
+    /// The authenticated caller.
     pub(in crate::api::splunk) caller: &'a Caller,
     /// The one slave that the caller is bound to.
     bound: Option<&'a Arc<Slave>>,
@@ -66,7 +66,7 @@ pub(in crate::api::splunk) struct RenderContext<'a> {
 }
 
 impl<'a> RenderContext<'a> {
-    /// The context of one reply.
+    /// The context of one response.
     pub(in crate::api::splunk) fn new(
         state: &'a State,
         collection: &'static Collection,
@@ -95,7 +95,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// How many rows there are at most, without going through them.
+    /// Returns an upper bound on the number of rows, without iterating.
     pub(in crate::api::splunk) fn size(&self) -> usize {
         let state = self.state;
         match self.collection.kind {
@@ -221,7 +221,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// A row as the only entry of a reply, which also lists its arguments.
+    /// A row as the only entry of a response, which also lists its arguments.
     pub(in crate::api::splunk) fn single(&self, row: &Row<'_>) -> Entry {
         let has_arguments = !matches!(self.collection.kind, Kind::ServerInfo | Kind::CurrentUser | Kind::Users);
         let fields = has_arguments.then(|| fields(self.collection.edit_args()));
@@ -246,12 +246,12 @@ impl<'a> RenderContext<'a> {
     }
 }
 
-/// Whether the caller may see this account.
+/// Returns true if the caller may see this account.
 fn may_see(caller: &Caller, user: &Name) -> bool {
     *user == caller.actor.user || caller.may(Right::ManageUsers)
 }
 
-/// Whether a message is about no license, or about one that `licenser/licenses` lists.
+/// Returns true if a message is about no license, or about one that `licenser/licenses` lists.
 fn is_metered(message: &MessageView) -> bool {
     !message.stack.is_empty() || !message.slave.is_empty()
 }

@@ -1,5 +1,5 @@
-//! The content of each entry: the keys of version 6.2, and those that later clients read. What was renamed has both
-//! names, so that old and new clients find theirs.
+//! The content of each entry: the keys of version 6.2, plus those that later clients read. A renamed key is written under
+//! both names, so that old and new clients work.
 
 use quartermaster_core::domain::account::right::rights_of;
 use quartermaster_core::domain::license::stack::Stack;
@@ -78,7 +78,7 @@ pub(in crate::api::splunk) fn license_id(name: &str) -> Option<LicenseId> {
     from_hex(name)
 }
 
-/// Whether a license has a quota. Licenses of other products have none, and do not exist in this API.
+/// Returns true if a license has a quota. Licenses of other products have none, and do not exist in this API.
 pub(in crate::api::splunk) fn is_metered(license: &License) -> bool {
     license.meters().next().is_some()
 }
@@ -90,7 +90,7 @@ fn seconds(moment: Moment) -> Value {
 fn of_license(license: &License, state: &State) -> Content {
     let status = match license.standing(state, state.now) {
         LicenseStatus::Valid => "VALID",
-        // there are only two statuses, and a license that does not count must not look valid
+        // There are only two statuses, and a license that does not count must not look valid.
         LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "EXPIRED",
     };
     let mut content = Content::from([

@@ -1,4 +1,4 @@
-//! Feeds as JSON, with JSON's own types. Unlike XML, it has the ACL and the fields next to the content, not in it.
+//! Writes feeds as JSON with native types. Unlike in XML, the ACL and the fields are siblings of the content.
 
 use quartermaster_core::domain::name::Name;
 use serde_json::{Value as Json, json};
@@ -78,7 +78,7 @@ pub(in crate::api::splunk) fn end_dict(out: &mut String) {
     out.push('}');
 }
 
-/// The whole reply to an error.
+/// The whole response to an error.
 pub(in crate::api::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> String {
     let mut message = json!({"type": kind, "text": text});
     if let Some(code) = code {
@@ -87,7 +87,7 @@ pub(in crate::api::splunk) fn message(kind: &str, code: Option<&str>, text: &str
     json!({"messages": [message]}).to_string()
 }
 
-/// The whole reply to a login.
+/// The whole response to a login.
 pub(in crate::api::splunk) fn session(key: &str) -> String {
     json!({"sessionKey": key}).to_string()
 }

@@ -1,4 +1,4 @@
-//! Writes feeds and other replies, as XML or JSON.
+//! Writes feeds and other responses, as XML or JSON.
 
 pub(super) mod entries;
 pub(super) mod fields;
@@ -27,12 +27,12 @@ pub(super) const fn media_type(mode: Mode) -> &'static str {
     }
 }
 
-/// A reply that is complete in memory.
+/// A response that is complete in memory.
 pub(super) fn response(mode: Mode, status: StatusCode, text: String) -> Response {
     with_headers(Response::of(status, media_type(mode), text))
 }
 
-/// Adds the headers that every reply of this dialect has. They forbid caching.
+/// Adds the headers that every response of this dialect has. They forbid caching.
 pub(super) fn with_headers(reply: Response) -> Response {
     reply
         .with("cache-control", "no-store, max-age=0, must-revalidate, no-cache")
@@ -101,7 +101,7 @@ pub(super) async fn entry(
     writer.flush_if_full().await
 }
 
-/// What each slave used of a pool today.
+/// Returns today's usage of a pool by slave.
 fn users(state: &State, pool: PoolUid) -> Box<dyn Iterator<Item = (SlaveId, u64)> + Send + '_> {
     let existing = state.pools.names.get(&pool).and_then(|name| state.pools.by_name.get(name));
     match existing {
@@ -148,7 +148,7 @@ pub(super) async fn single(mode: Mode, feed: &Feed, entry: Option<&Entry>, state
     let mut writer = ChunkWriter::default();
     begin(mode, &mut writer.text, feed);
     if let Some(entry) = entry {
-        // writing to memory cannot fail: there is no reader that could disconnect
+        // Writing to memory cannot fail: there is no reader that could disconnect.
         let written = self::entry(mode, &mut writer, (feed, entry, 0), state).await;
         debug_assert!(written.is_ok(), "a writer without a reader takes everything");
     }

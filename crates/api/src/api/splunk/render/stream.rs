@@ -1,33 +1,33 @@
-//! Where a feed is written to: a short one to memory, a long one in pieces to its reader. The writer waits for a slow
-//! reader, so that a list of any length takes the memory of a few pieces.
+//! The output of a feed: a short feed is buffered in memory, and a long one is streamed in chunks. The writer waits for a
+//! slow reader, so a list of any length needs only a few chunks of memory.
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-/// How many bytes make a piece.
+/// Size of a chunk.
 const CHUNK_BYTES: usize = 64 << 10;
-/// How many pieces wait for a slow reader.
+/// Maximum number of chunks that are buffered for a slow reader.
 pub(in crate::api::splunk) const CHUNKS_WAITING: usize = 2;
 
 /// The reader has disconnected.
 #[derive(Debug)]
 pub(in crate::api::splunk) struct Gone;
 
-/// Collects the text of a reply, and sends it in pieces if there is a reader.
+/// Collects the text of a response, and sends it in chunks if there is a reader.
 #[derive(Debug, Default)]
 pub(in crate::api::splunk) struct ChunkWriter {
-    /// What was written and not sent yet.
+    /// Text that has been written but not sent.
     pub(in crate::api::splunk) text: String,
     reader: Option<mpsc::Sender<std::io::Result<Bytes>>>,
 }
 
 impl ChunkWriter {
-    /// Sends pieces to a reader.
+    /// Sends chunks to a reader.
     pub(in crate::api::splunk) fn to(reader: mpsc::Sender<std::io::Result<Bytes>>) -> ChunkWriter {
         ChunkWriter { text: String::new(), reader: Some(reader) }
     }
 
-    /// Sends what was written if it is long enough for a piece, and waits for a slow reader.
+    /// Sends what was written if it is long enough for a chunk, and waits for a slow reader.
     pub(in crate::api::splunk) async fn flush_if_full(&mut self) -> Result<(), Gone> {
         if self.text.len() < CHUNK_BYTES { Ok(()) } else { self.flush().await }
     }

@@ -1,4 +1,4 @@
-//! The parts of feeds and entries. Values have the types of JSON; XML writes each as text.
+//! The data model of feeds and entries. Values have JSON types; XML writes them all as text.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,7 @@ pub(in crate::api::splunk) enum Value {
     List(Vec<Name>),
     /// A dict.
     Dict(Vec<(Name, Value)>),
-    /// What each slave used of a pool today. It is written straight from the state, because it may be longer than all
-    /// else.
+    /// Today's usage of a pool by slave. It can be very large, so it is written directly from the state.
     UsedBy(PoolUid),
 }
 
@@ -36,7 +35,7 @@ impl Value {
         Value::List(names.into_iter().cloned().collect())
     }
 
-    /// Whether one of the texts in the value matches.
+    /// Returns true if one of the texts in the value matches.
     pub(in crate::api::splunk) fn any(&self, fits: &dyn Fn(&str) -> bool) -> bool {
         match self {
             Value::Text(text) => fits(text),
@@ -60,10 +59,10 @@ impl Value {
     }
 }
 
-/// An entry's content: sorted by key, as in every captured reply of the product.
+/// An entry's content: sorted by key, as in every captured response of the product.
 pub(in crate::api::splunk) type Content = BTreeMap<&'static str, Value>;
 
-/// Which arguments an endpoint takes, for `eai:attributes`.
+/// The arguments that an endpoint accepts, for `eai:attributes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::api::splunk) struct Fields {
     /// Required arguments.
@@ -72,14 +71,14 @@ pub(in crate::api::splunk) struct Fields {
     pub(in crate::api::splunk) optional: Vec<&'static str>,
 }
 
-/// Who may do what with an entry.
+/// The access control list of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::api::splunk) struct Acl {
-    /// Its owner: `nobody` where links have a namespace, else `system`.
+    /// `nobody` if links have a namespace, otherwise `system`.
     pub(in crate::api::splunk) owner: &'static str,
-    /// Its app: `system` where links have a namespace, else none.
+    /// `system` if links have a namespace, otherwise empty.
     pub(in crate::api::splunk) app: &'static str,
-    /// Whether the caller may change it.
+    /// True if the caller may change it.
     pub(in crate::api::splunk) can_write: bool,
     /// Roles that may see it.
     pub(in crate::api::splunk) read: Vec<Name>,
@@ -90,38 +89,35 @@ pub(in crate::api::splunk) struct Acl {
 /// One entry of a feed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::api::splunk) struct Entry {
-    /// Its name, which is its title.
+    /// The entry's name, which is also its title.
     pub(in crate::api::splunk) name: Name,
-    /// Its path, encoded.
+    /// The percent-encoded path.
     pub(in crate::api::splunk) path: String,
     /// Relations beyond `alternate`: `list`, `_reload`, `edit`, `remove`.
     pub(in crate::api::splunk) links: Vec<&'static str>,
-    /// Who may do what.
     pub(in crate::api::splunk) acl: Acl,
-    /// Its arguments; on single entries only.
+    /// The accepted arguments, listed only for single entries.
     pub(in crate::api::splunk) fields: Option<Fields>,
-    /// Its content.
     pub(in crate::api::splunk) content: Content,
 }
 
-/// All of a feed but its entries.
+/// A feed's metadata, without its entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::api::splunk) struct Feed {
-    /// Its title.
     pub(in crate::api::splunk) title: &'static str,
     /// The base URL of all links.
     pub(in crate::api::splunk) base: String,
-    /// Its own path.
+    /// The feed's own path.
     pub(in crate::api::splunk) path: String,
-    /// Cluster time of the state that the reply shows.
+    /// Cluster time of the state that the response shows.
     pub(in crate::api::splunk) updated: String,
     /// Relations of the collection: `create`, `_reload`.
     pub(in crate::api::splunk) links: Vec<&'static str>,
-    /// How many entries there are, after the filter and before the page.
+    /// The number of entries after filtering and before paging.
     pub(in crate::api::splunk) total: usize,
     /// The requested page size; never 0.
     pub(in crate::api::splunk) per_page: usize,
-    /// Where the page begins.
+    /// The index of the page's first entry.
     pub(in crate::api::splunk) offset: usize,
 }
 

@@ -1,5 +1,4 @@
-//! Feeds as Atom, the format that clients get unless they ask for JSON. There are no comments, each content has one
-//! `s:dict`, and every value is text.
+//! Writes feeds as Atom, the default format. Each content element has one `s:dict`, and every value is text.
 
 use super::value::{Content, Entry, Feed, Fields, Value};
 
@@ -51,7 +50,7 @@ pub(in crate::api::splunk) fn end_entry(out: &mut String) {
     line(out, 1, "</entry>");
 }
 
-/// How deep the keys of a content are indented.
+/// The indentation level of content keys.
 const KEYS: usize = 4;
 
 /// Writes one key of a content.
@@ -110,7 +109,7 @@ fn attributes(fields: &Fields) -> Value {
     ])
 }
 
-/// The whole reply to an error.
+/// The whole response to an error.
 pub(in crate::api::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> String {
     let code = code.map(|code| format!(" code=\"{code}\"")).unwrap_or_default();
     format!(
@@ -120,7 +119,7 @@ pub(in crate::api::splunk) fn message(kind: &str, code: Option<&str>, text: &str
     )
 }
 
-/// The whole reply to a login.
+/// The whole response to a login.
 pub(in crate::api::splunk) fn session(key: &str) -> String {
     format!("<response>\n  <sessionKey>{}</sessionKey>\n</response>\n", escaped(key))
 }
@@ -203,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_a_name_holds_breaks_the_document() {
+    fn names_are_escaped() {
         assert_eq!(escaped("a<b>&\"'\u{0}\u{FFFF}"), "a&lt;b&gt;&amp;&quot;&apos;\u{FFFD}\u{FFFD}");
     }
 }
