@@ -36,7 +36,7 @@ fn only_checkpoints_from_before_the_backup_verify_after_a_restore() {
     (0..5).for_each(|_| cluster.report("S2", 1));
     says(&cluster.cli(&["report", "make", "--ca", &ca, "--out", &report]), 0, "the cluster was restored");
     says(&cluster.cli(&["report", "make", "--out", &report]), 2, "exists");
-    let verdicts = [(&early, 0, "Verdict"), (&late, 6, "are not those that were signed")];
+    let verdicts = [(&early, 0, "Verdict"), (&late, 6, "differ from those that were signed")];
     for (file, code, words) in verdicts {
         says(&cluster.cli(&["journal", "verify", "--ca", &ca, "--checkpoint", file]), code, words);
     }
@@ -45,13 +45,13 @@ fn only_checkpoints_from_before_the_backup_verify_after_a_restore() {
         says(&offline(&["journal", "verify", "--data-dir", &data, "--ca", &ca, "--checkpoint", file]), code, words);
         says(&offline(&["report", "verify", &report, "--ca", &ca, "--checkpoint", file]), code, words);
     }
-    says(&offline(&["report", "verify", &backup, "--ca", &ca]), 6, "no true-up report");
+    says(&offline(&["report", "verify", &backup, "--ca", &ca]), 6, "not a true-up report");
     let piped = |file: &str| {
         let input = fs::File::open(file).expect("a file");
         Command::new(binary()).args(["report", "verify", "-", "--ca", &ca]).stdin(input).output().expect("it runs")
     };
     says(&piped(&report), 0, "good");
-    says(&piped("/dev/zero"), 6, "no true-up report");
+    says(&piped("/dev/zero"), 6, "not a true-up report");
     fs::File::options().write(true).open(&report).and_then(|file| file.set_len(8 << 30)).expect("a hole");
     says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive was modified");
 }

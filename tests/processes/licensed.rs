@@ -180,7 +180,7 @@ fn a_borrowed_seat_works_offline_and_is_held_until_it_expires() {
     stdout(seat(&format!("take solver --client {}", machine.trim())));
     stdout(seat(&format!("proof 1 --out {}", proof.display())));
     refused(command(&cluster).env("SOLVER_PROOF", &proof), "not borrowed");
-    assert!(String::from_utf8_lossy(&seat("borrow 1 --for 3d").stderr).contains("allows a borrow of 2d at most"));
+    assert!(String::from_utf8_lossy(&seat("borrow 1 --for 3d").stderr).contains("allows borrowing for at most 2d"));
     for words in ["borrow 1 --for 2d", &format!("proof 1 --out {}", proof.display()), "return 1"] {
         stdout(seat(words));
     }

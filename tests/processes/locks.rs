@@ -56,7 +56,7 @@ fn a_lockout_is_visible_journaled_and_can_be_lifted() {
     }
     assert!(!text(&cluster.cli(&["user", "show", "jane"])).contains("locked out"));
     let log = cluster.nodes[0].log_text();
-    assert!(log.contains("a login failed") && log.contains("jane") && log.contains("192.0.2.7"), "{log}");
+    assert!(log.contains("login failed") && log.contains("jane") && log.contains("192.0.2.7"), "{log}");
 
     // More records than are shown without a filter.
     for number in 0..30 {

@@ -51,16 +51,16 @@ class Day:
         self.browser.driver.get(self.estate.nodes[0]["api"])
         self.browser.fill({"User name": "admin", "Password": "not the password"})
         self.browser.press("Sign in")
-        self.browser.sees("password is wrong")
+        self.browser.sees("Invalid user name or password")
         self.inspect("sign-in")
         self.sign_in()
-        self.browser.sees("First steps", "Takes writes", "No valid license", "No backup")
+        self.browser.sees("First steps", "Accepts writes", "No valid license", "No backup")
         self.inspect("new")
         (cookie,) = self.browser.driver.get_cookies()
         assert (cookie["name"], cookie["secure"], cookie["httpOnly"]) == ("__Host-qm", True, True), cookie
         self.estate.live()
         until("the page says that its session has ended", lambda: "Your session has expired" in self.browser.text())
-        self.browser.press("Load it again")
+        self.browser.press("Reload")
         self.sign_in()
         self.browser.sees("Needs attention", "over its quota", "1 waiting", "Acme volume")
 
@@ -103,7 +103,7 @@ class Day:
         self.browser.fill({"As of": before.removesuffix("Z")})
         self.browser.press("Go")
         self.browser.press("Pools and slaves")
-        self.browser.sees("This is the past", "of 200 GB")
+        self.browser.sees("This is a historical view", "of 200 GB")
         self.inspect("past")
 
     def find_the_cause(self) -> None:
@@ -145,7 +145,7 @@ class Day:
             second.open("")
             browser.fill({"User name": "second", "Password": one_time})
             browser.press("Sign in")
-            browser.fill({"Password": one_time, "New password": PASSWORD, "The new password again": PASSWORD})
+            browser.fill({"Password": one_time, "New password": PASSWORD, "Confirm new password": PASSWORD})
             browser.press("Sign in")
             for day, slave in ((self, "web-4"), (second, "web-5")):
                 day.open("do/edit-pool?name=web")
@@ -196,7 +196,7 @@ class Day:
         self.browser.press("Release", row="reviewer-2")
         self.browser.fill({"Type": "reviewer-1"})
         self.browser.press("Release seat")
-        self.browser.sees("nothing was done")
+        self.browser.sees("nothing was changed")
         self.inspect("release")
         self.send({"Type": "reviewer-2"}, "Release seat")
         users = [seat["user"] for seat in self.estate.api().get("sessions")["items"]]
@@ -226,7 +226,7 @@ class Day:
         self.open("do/create-token")
         self.browser.fill({"Label": "nightly rotation", "Valid for": "1d", "Unrestricted": ""})
         self.browser.press("Create token")
-        self.browser.sees("needs your password")
+        self.browser.sees("requires your password")
         self.inspect("create-token")
         self.browser.fill({"Your password": self.estate.builder.admin["password"]})
         self.browser.press("Create token")
@@ -279,7 +279,7 @@ class Day:
         self.send({}, "Create pool")
         assert len(self.estate.api().get("journal?object=failover")["records"]) == 1
         self.open("")
-        until("the next step shows", lambda: "Start it, or repair its network" in self.browser.text())
+        until("the next step shows", lambda: "Start the node or repair its network" in self.browser.text())
 
     def lose_majority(self) -> None:
         """loses the majority, signs in all the same, and goes on when it is back"""
@@ -297,8 +297,8 @@ class Day:
         self.sign_in()
         for page in SCREENS:
             self.open(page)
-            self.browser.sees("Nothing can be changed now", "Takes no writes")
-            assert "did not work" not in self.browser.text(), page
+            self.browser.sees("The console is read-only", "Read-only")
+            assert "Request failed" not in self.browser.text(), page
         self.open("do/create-pool")
         assert not self.browser.find("//main//button").is_enabled()
         self.open("cluster")

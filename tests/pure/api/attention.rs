@@ -1,4 +1,4 @@
-//! The list of what needs attention.
+//! Tests for the list of items that need attention.
 
 use quartermaster::domain::license::License;
 use quartermaster::domain::time::Moment;
@@ -15,16 +15,18 @@ async fn listed(estate: &Estate) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_new_cluster_lacks_a_license_and_a_backup() {
+async fn a_new_cluster_needs_a_license_and_a_backup() {
     let cluster = Cluster::new();
     cluster.upgrade();
     cluster.begin();
     let list: Value = serde_json::from_str(&cluster.ask_as("admin", "GET", "/api/v1/attention", "").await.1).unwrap();
     assert_eq!(lines(&list["items"], &["severity", "kind"]), ["WARN no_license", "WARN no_backup"]);
+    // `license list` shows the built-in license as valid, so the item must not deny that it exists.
+    assert_eq!(list["items"][0]["text"], "no valid license is installed, apart from the built-in one");
 }
 
 #[tokio::test]
-async fn a_pool_is_listed_before_it_is_full_and_before_what_can_wait() {
+async fn a_nearly_full_pool_is_listed_above_less_urgent_items() {
     let estate = Estate::new();
     estate.install(License { expires: Moment(BEGIN + 10 * DAY), ..license("short", 100_000) });
     estate.pool("web", 100, "a").await;
@@ -38,7 +40,7 @@ async fn a_pool_is_listed_before_it_is_full_and_before_what_can_wait() {
 }
 
 #[tokio::test]
-async fn of_many_of_one_kind_three_are_named() {
+async fn at_most_three_items_of_one_kind_are_listed() {
     let estate = Estate::new();
     for name in ["a", "b", "c", "d", "e"] {
         estate.pool(name, 1, name).await;

@@ -1,4 +1,4 @@
-//! Before and after of a dry run.
+//! Tests for the changes that a dry run reports.
 
 use quartermaster::domain::name::hex;
 use quartermaster_testkit::world::{issuer, license, seats};
@@ -15,7 +15,7 @@ async fn changes(estate: &Estate, request: &str, body: Value) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_pool_changes_with_the_one_that_takes_the_rest() {
+async fn a_quota_change_also_changes_the_max_pool() {
     let estate = Estate::new();
     estate.pool("web", 300, "a").await;
     estate.report("a", 200).await;
@@ -80,7 +80,7 @@ async fn licenses_change_quotas_seats_features_and_violations() {
 }
 
 #[tokio::test]
-async fn changes_are_bounded_and_only_for_those_who_may_view() {
+async fn changes_are_bounded_and_require_the_view_right() {
     let estate = Estate::new();
     for number in 0..210 {
         estate.pool(&format!("p{number}"), 1, &format!("s{number}")).await;

@@ -29,7 +29,7 @@ async fn etag(estate: &Estate, path: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn of_two_edits_of_one_version_the_second_is_refused() {
+async fn the_second_edit_of_the_same_version_is_refused() {
     let estate = Estate::new();
     estate.install(seats("seats", "review", 5, 0));
     estate.pool("web", 10, "a").await;
@@ -60,7 +60,7 @@ async fn of_two_edits_of_one_version_the_second_is_refused() {
 }
 
 #[tokio::test]
-async fn usage_changes_no_version_and_a_pool_that_was_made_again_has_another() {
+async fn the_etag_ignores_usage_but_changes_when_a_pool_is_recreated() {
     let estate = Estate::new();
     estate.pool("web", 10, "a").await;
     estate.report("a", 1).await;

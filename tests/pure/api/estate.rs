@@ -1,4 +1,4 @@
-//! A cluster in memory with a stack of 1,000 bytes a day, and short ways to fill and ask it.
+//! An in-memory cluster with a stack of 1,000 bytes a day, and helpers to populate and query it.
 
 use std::cell::Cell;
 

@@ -1,4 +1,4 @@
-//! One account's requests do not change what others are counted or shown, and leave a bounded trace.
+//! One account's requests cannot affect the usage or views of others, and add a bounded amount to the journal.
 
 use quartermaster::replica::Page;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Searches of the journal: for the newest records that fit, wherever they are.
+//! Tests for journal searches and positions.
 
 use quartermaster::domain::account::user::{Actor, Credential};
 use quartermaster::domain::command::Command;
@@ -16,7 +16,7 @@ async fn search(cluster: &Cluster, query: &str) -> (Vec<u64>, Value) {
 }
 
 #[tokio::test]
-async fn the_newest_records_that_fit_are_found_behind_all_others() {
+async fn the_newest_matching_records_are_found_behind_all_others() {
     let cluster = Cluster::new();
     for user in ["ann", "bob", "cid"] {
         let body = format!("{{\"name\": \"{user}\", \"password\": \"long enough\"}}");
@@ -42,7 +42,7 @@ async fn the_newest_records_that_fit_are_found_behind_all_others() {
 }
 
 #[tokio::test]
-async fn a_position_of_another_cluster_or_beyond_the_end_is_refused_to_who_names_the_cluster() {
+async fn foreign_and_future_positions_are_rejected_if_the_cluster_is_named() {
     let cluster = Cluster::new();
     let (records, page) = search(&cluster, "after=0").await;
     let (id, last) = (page["cluster_id"].as_str().expect("an id"), *records.last().expect("a record"));

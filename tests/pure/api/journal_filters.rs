@@ -1,4 +1,4 @@
-//! The journal by time, object and class.
+//! Tests for filtering the journal by time, object and class.
 
 use quartermaster::domain::name::hex;
 use quartermaster_testkit::world::{license, seats};
@@ -27,7 +27,7 @@ async fn found(estate: &Estate, query: &str) -> Value {
 }
 
 #[tokio::test]
-async fn times_are_in_the_clusters_zone_and_found_also_after_time_was_set_back() {
+async fn time_filters_use_the_cluster_zone_and_survive_setting_time_back() {
     let estate = Estate::new();
     estate.ask(200, "PATCH settings", json!({"zone": "Asia/Tokyo"})).await;
     for is_set_back in [false, true] {

@@ -117,7 +117,7 @@ async fn heads_that_are_too_large_or_too_many_are_431() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn half_a_head_or_nothing_at_all_is_closed_in_time() {
+async fn connections_without_a_complete_head_time_out() {
     let server = Server::start(Serves::Api, limits()).await;
     let begun = Instant::now();
     for half in [&b"GET /api/v1/pools HTTP/1.1\r\nHos"[..], b"", b"P"] {
@@ -127,7 +127,7 @@ async fn half_a_head_or_nothing_at_all_is_closed_in_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_does_not_come_is_408_and_one_cut_off_ends() {
+async fn a_stalled_body_is_408_and_a_truncated_one_ends_the_request() {
     let head = request("POST /api/v1/pools", "Content-Length: 100\r\n");
     // also when the whole request is too late before its body is, as by default
     let late = Limits { request: Duration::from_millis(800), ..Limits::default() };
@@ -144,7 +144,7 @@ async fn a_body_that_does_not_come_is_408_and_one_cut_off_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_broken_is_400_in_our_shape() {
+async fn malformed_requests_get_400_in_the_native_format() {
     let server = Server::start(Serves::Api, Limits::default()).await;
     let deep = format!("{}1{}", "[".repeat(100_000), "]".repeat(100_000));
     for (body, code) in
@@ -314,7 +314,7 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scrape_is_what_promtool_wants() {
+async fn a_scrape_passes_promtool() {
     let recorder = quartermaster::metrics::Recorder::install().expect("this process has no other recorder");
     let cluster = Cluster::new();
     let key = serde_json::json!({"public_key": super::transcripts::public_key()}).to_string();
@@ -354,7 +354,7 @@ async fn a_scrape_is_what_promtool_wants() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_browsers_are_led_from_the_root_to_the_console() {
+async fn only_browsers_are_redirected_to_the_console() {
     let server = Server::start(Serves::Api, Limits::default()).await;
     let is_led = async |method: &str, accept: &str| {
         let head = request(&format!("{method} /"), &format!("Accept: {accept}\r\n"));

@@ -1,4 +1,4 @@
-//! Ways out of a lock-out: an administrator, a new password, a new account. Each holds on every node.
+//! A lockout ends on every node after an unlock, a password change, or the recreation of the account.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -101,7 +101,7 @@ async fn a_new_password_or_account_ends_a_lock_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_who_manages_users_ends_lock_outs_and_only_under_newer_rules() {
+async fn unlocking_requires_manage_users_and_newer_rules() {
     let cluster = Cluster::new();
     create(&cluster, "ann").await;
     let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
@@ -118,7 +118,7 @@ async fn only_who_manages_users_ends_lock_outs_and_only_under_newer_rules() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ipv4_client_of_a_port_for_both_versions_has_one_address_once_all_nodes_know_it() {
+async fn ipv4_mapped_addresses_are_normalized_after_the_upgrade() {
     let long = IpAddr::V6(Ipv4Addr::new(192, 0, 2, 7).to_ipv6_mapped());
     let locked = |cluster: &Cluster| {
         let state = cluster.in_memory.view().state.clone();

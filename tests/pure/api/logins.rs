@@ -1,4 +1,4 @@
-//! Many logins at once: none with the right password is refused or locked out, even while somebody else guesses.
+//! Concurrent logins with the right password all succeed, even while an attacker is guessing passwords.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ fn here() -> IpAddr {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_logins_of_one_account_are_let_in_and_leave_no_more_than_a_thousand_tokens() {
+async fn ten_thousand_logins_of_one_account_succeed_and_keep_at_most_a_thousand_tokens() {
     let cluster = Arc::new(Cluster::new());
     let found = statuses(&cluster, here(), (0..LOGINS).map(|_| body("admin", PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
@@ -70,7 +70,7 @@ async fn logins_make_room_for_an_api_token_since_rules_7() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_logins_of_many_accounts_are_let_in() {
+async fn ten_thousand_logins_of_many_accounts_succeed() {
     let cluster = Arc::new(Cluster::new());
     for number in 0..ACCOUNTS {
         let (name, password) = (Name::from(account(number)), Name::from(HASH));
@@ -100,7 +100,7 @@ async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_user_that_was_made_again_does_not_bring_its_old_password_back() {
+async fn a_recreated_user_does_not_accept_the_old_password() {
     let cluster = Cluster::new();
     let create =
         |password: &str| format!("{{\"name\": \"ann\", \"password\": \"{password}\", \"roles\": [\"viewer\"]}}");

@@ -34,7 +34,7 @@ fn written(number: usize) -> String {
 }
 
 #[test]
-fn every_node_setting_is_in_the_manual_and_none_besides() {
+fn the_manual_lists_exactly_the_node_settings() {
     let page = page("docs/configuration.md");
     let table = page.split("| key | default |").nth(1).and_then(|rest| rest.split("\n\n").next()).expect("a table");
     let keys = table.lines().filter(|line| line.starts_with("| `")).filter_map(|line| line.split('|').nth(1));

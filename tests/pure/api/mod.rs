@@ -1,5 +1,5 @@
-//! Every API in one process: transcripts byte for byte, rights of every route, limits over a real socket, no secrets in
-//! answers.
+//! In-process tests of every API: golden transcripts, the rights of every route, limits over a real socket, and the
+//! absence of secrets in responses.
 
 mod attention;
 mod changes;
@@ -19,6 +19,7 @@ mod openapi;
 mod pages;
 mod past;
 mod proposals;
+mod refusals;
 mod renewals;
 mod replay;
 mod resent;

@@ -1,4 +1,4 @@
-//! Moving slaves between pools, and what slaves are called.
+//! Tests for moving slaves between pools, and for their default labels.
 
 use serde_json::json;
 
@@ -36,7 +36,7 @@ async fn a_move_waits_for_the_upgrade() {
 }
 
 #[tokio::test]
-async fn a_new_slave_with_a_uuid_is_called_after_its_host() {
+async fn a_new_slave_with_a_uuid_is_labeled_with_its_host() {
     for (estate, label) in [(Estate::new(), "web-1"), (Estate::of_first_release(), GUID)] {
         for (slave, host) in [(GUID, "web-1"), (GUID, "web-2"), ("named", "web-3")] {
             estate.report_rows(slave, json!([{"bytes": 1, "host": host}])).await;

@@ -1,4 +1,4 @@
-//! The OpenAPI document is true: every answer and every accepted body of the transcripts fits what it says.
+//! Every response and every accepted request body in the transcripts matches the OpenAPI document.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -92,7 +92,7 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
 }
 
 #[test]
-fn every_answer_of_the_transcripts_fits_the_document() {
+fn every_response_in_the_transcripts_matches_the_document() {
     let document = closed(document());
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pure/api/transcripts/native");
     let (mut good, mut breaches) = (BTreeSet::new(), Vec::new());

@@ -23,7 +23,7 @@ fn rows(routes: impl Iterator<Item = (&'static str, &'static str)>) -> BTreeSet<
 }
 
 #[test]
-fn the_pages_list_the_routes_that_there_are() {
+fn the_pages_list_exactly_the_existing_routes() {
     let code = rows(immuta::routes::ROUTES.iter().map(|route| (route.method, route.path)));
     assert!(code.len() > 5);
     assert_eq!(listed("immuta"), code);

@@ -1,4 +1,4 @@
-//! Reads as of an earlier record or time give what was answered then, and every record can be explained.
+//! An as-of query returns the response that was given at that time, and every record can be explained.
 
 use hyper::HeaderMap;
 use proptest::collection::vec;
@@ -211,7 +211,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, max_shrink_iters: 50, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn property_the_answer_as_of_a_record_is_the_one_given_then(
+    fn property_an_as_of_query_returns_the_response_of_that_time(
         steps in vec(((0..26_u8, 1..4_u64, 1..40_u64), prop::bool::weighted(0.2), any::<u8>()), 1..50),
     ) {
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("starts").block_on(check_history(&steps));
@@ -255,7 +255,7 @@ async fn a_time_that_occurred_twice_means_the_corrected_one() {
 }
 
 #[tokio::test]
-async fn what_was_dropped_is_gone_but_its_refusals_keep_their_rule() {
+async fn dropped_history_is_gone_but_its_refusals_are_still_explained() {
     let mut world = World::new().await;
     for status in [201, 201, 409] {
         assert_eq!(world.write("POST", "sessions", json!({"type": "review"})).await, status);
@@ -290,7 +290,7 @@ async fn the_time_between_a_backup_and_its_restore_is_not_known() {
 }
 
 #[tokio::test]
-async fn todays_rights_decide_and_the_past_takes_no_writes() {
+async fn as_of_queries_use_current_rights_and_reject_writes() {
     let world = World::new().await;
     let then = world.create_user("ann", "admin");
     let ask = async |at: u64| world.cluster.ask_as("ann", "GET", &format!("/api/v1/users/admin?at={at}"), "").await.0;
@@ -310,7 +310,7 @@ async fn todays_rights_decide_and_the_past_takes_no_writes() {
 }
 
 #[tokio::test]
-async fn questions_that_come_at_once_wait_for_their_turn() {
+async fn concurrent_as_of_queries_are_queued() {
     let world = World::new().await;
     let answers = futures_util::future::join_all((1..=5).rev().map(|seq| world.record_at(seq))).await;
     assert_eq!(answers, [5, 4, 3, 2, 1].map(Some));

@@ -1,4 +1,4 @@
-//! A submission gives its command back, so that it is submitted again when the caller's credential changed meanwhile.
+//! A submission returns its command, so that it can be resubmitted if the caller's credential has changed.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;

@@ -42,7 +42,7 @@ async fn messages(estate: &Estate) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn an_expiry_that_a_renewal_covers_is_no_warning() {
+async fn an_expiry_covered_by_a_renewal_causes_no_warning() {
     for starts in ON_TIME {
         let estate = Estate::new();
         old(&estate).await;
@@ -82,7 +82,7 @@ async fn a_smaller_or_late_renewal_says_what_drops() {
 }
 
 #[tokio::test]
-async fn an_expiry_that_was_made_up_for_does_not_return_with_the_next_one() {
+async fn a_resolved_expiry_does_not_reappear_with_the_next_one() {
     let estate = Estate::new();
     old(&estate).await;
     post(&estate, "licenses", &renewal("100GB", 2, "2026-11-28")).await;

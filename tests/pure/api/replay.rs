@@ -1,4 +1,4 @@
-//! `replay` in a dry run: what it answers, to whom, and that it changes nothing.
+//! Tests for `replay` in a dry run: its results, who may see them, and that it changes nothing.
 
 use serde_json::{Value, json};
 

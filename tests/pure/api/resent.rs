@@ -1,4 +1,4 @@
-//! Reports that agents send again after a restore: the cluster counts them behind newer ones.
+//! Reports that agents resend after a restore are counted, even after newer ones.
 
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ async fn report(cluster: &Cluster, sequences: impl Iterator<Item = u64>) -> Vec<
 }
 
 #[tokio::test]
-async fn reports_that_are_sent_again_in_order_count_behind_newer_ones_and_only_once() {
+async fn resent_reports_are_counted_once_after_newer_ones() {
     let cluster = Cluster::new();
     report(&cluster, 1..=5).await;
     assert_eq!(report(&cluster, std::iter::once(401)).await, ["accepted"]);

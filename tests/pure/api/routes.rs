@@ -34,7 +34,7 @@ const PUBLIC: [&str; 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_credential_only_public_routes_answer() {
+async fn only_public_routes_work_without_credentials() {
     let cluster = Cluster::new();
     let public: BTreeSet<&str> =
         routes().filter(|(_, route, _)| route.needs == Needs::Public).map(|(_, route, _)| route.path).collect();
@@ -66,11 +66,11 @@ const NO_RIGHT: [&str; 6] = [
     "requires capability",
     "insufficient_permissions",
     "Insufficient permission",
-    "needs the right",
+    "or the request requires the",
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_role_gets_what_its_rights_say_and_nothing_else() {
+async fn a_role_can_call_exactly_the_routes_of_its_rights() {
     let cluster = Cluster::new();
     for (role, rights) in builtin_roles() {
         let body = format!("{{\"name\": \"u-{role}\", \"password\": \"{PASSWORD}\", \"roles\": [\"{role}\"]}}");
@@ -86,7 +86,7 @@ async fn a_role_gets_what_its_rights_say_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_body_and_no_query_end_in_a_5xx() {
+async fn no_body_or_query_causes_a_5xx() {
     let cluster = Cluster::new();
     let deep = format!("{}1{}", "[".repeat(1_000), "]".repeat(1_000));
     let bodies = [

@@ -7,7 +7,7 @@ use super::estate::{DAY, Estate, REST, lines};
 use super::fixture::PASSWORD;
 
 #[tokio::test]
-async fn every_list_is_searched_by_a_part_in_any_case() {
+async fn every_list_supports_case_insensitive_substring_search() {
     let estate = Estate::new();
     estate.install(seats("desks", "review", 2, 0));
     for (name, slave) in [("Köln-Web", "a"), ("mail", "b"), ("webshop", "c")] {

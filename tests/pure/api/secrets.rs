@@ -27,7 +27,7 @@ const PATHS: [&str; 12] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_secret_appears_in_any_answer() {
+async fn no_secret_appears_in_any_response() {
     let cluster = Cluster::new();
     let key = serde_json::json!({"public_key": public_key()}).to_string();
     let document = license("enterprise");
@@ -72,7 +72,7 @@ async fn no_secret_appears_in_any_answer() {
 
 /// As the permissions that the products document: whoever may view a license there gets its text, and a list has none.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_view_one_license_of_these_products_gets_its_text() {
+async fn viewers_get_the_license_text_where_the_vendor_api_includes_it() {
     let cluster = Cluster::new();
     let redis = signed("redis shards_limit = 4; expiration_date = \"2999-01-01T00:00:00Z\"");
     let immuta = signed(

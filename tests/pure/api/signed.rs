@@ -74,7 +74,7 @@ fn row(method: &str, path: &str, query: &[&str]) -> (String, String, String) {
 }
 
 #[test]
-fn the_pages_list_what_is_answered() {
+fn the_pages_list_the_implemented_routes() {
     let answered = elastic::routes::ROUTES.iter().map(|route| row(route.method, route.path, route.query)).collect();
     assert_eq!(rows(include_str!("../../../docs/dialects/elastic.md")), answered);
     let answered = redis::ROUTES.iter().map(|route| row(route.method, route.path, route.query)).collect();
@@ -176,7 +176,7 @@ async fn ask(cluster: &Cluster, method: &str, target: &str, body: &str) -> (u16,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_body_whatever_ends_in_a_5xx_or_changes_anything() {
+async fn hostile_bodies_cause_no_5xx_and_change_nothing() {
     let cluster = Cluster::new();
     cluster.begin();
     let (_, before) = ask(&cluster, "GET", "/_license", "").await;
@@ -229,7 +229,7 @@ async fn no_body_whatever_ends_in_a_5xx_or_changes_anything() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_documented_type_is_taken_and_shown_as_it_was_written() {
+async fn every_documented_license_type_round_trips() {
     let cluster = Cluster::new();
     let trust = filled(r#"{"public_key": "RSA_PUBLIC_KEY", "label": "issuer"}"#);
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);
@@ -265,7 +265,7 @@ async fn a_forged_license_is_400_before_it_is_406() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_expired_blocks_neither_renewal_nor_reading() {
+async fn an_expired_license_can_be_read_and_renewed() {
     let cluster = Cluster::new();
     let trust = filled(r#"{"public_key": "RSA_PUBLIC_KEY", "label": "issuer"}"#);
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);

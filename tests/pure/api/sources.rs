@@ -1,4 +1,4 @@
-//! Sources: what is kept of readings, and what needs attention.
+//! Tests for sources: the history of readings, and attention items.
 
 use quartermaster::domain::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ async fn attention(estate: &Estate) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_day_keeps_a_gauges_peak_and_a_counters_last_value_and_a_gap_is_no_zero() {
+async fn days_keep_gauge_peaks_and_last_counter_values_and_omit_gaps() {
     let estate = Estate::new();
     for (at, used) in [(0, Some(9)), (MINUTE, Some(4)), (DAY, None), (2 * DAY, Some(5))] {
         estate.at(at);

@@ -170,7 +170,7 @@ fn path(endpoint: &Endpoint) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_argument_whatever_ends_in_a_5xx_or_another_shape() {
+async fn hostile_arguments_cause_no_5xx_and_keep_the_error_format() {
     let cluster = cluster_with_usage().await;
     let many = "a=1&".repeat(500);
     let long = format!("name={}&quota=1&stack_id=enterprise", "x".repeat(100_000));
@@ -229,7 +229,7 @@ async fn no_argument_whatever_ends_in_a_5xx_or_another_shape() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_people_write_cannot_break_an_answer() {
+async fn user_text_is_escaped_in_responses() {
     let cluster = cluster_with_usage().await;
     let nasty = "<b>&\"'\u{85}\u{FFFF}%20+\u{1F600}";
     let body = format!("name={0}&quota=1KB&stack_id=enterprise&description={0}&slaves={0}", form_value(nasty));

@@ -1,4 +1,4 @@
-//! Restricted tokens, the last use of a token, and what is said before and after it expires.
+//! Tests for restricted tokens, last-use tracking, and the messages before and after a token expires.
 
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ async fn many_requests_of_many_tokens_take_one_record() {
 }
 
 #[tokio::test]
-async fn a_token_in_use_is_announced_and_named_only_to_those_who_may_list_it() {
+async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     let estate = Estate::new();
     estate.ask(201, "POST users", json!({"name": "ann", "password": PASSWORD, "roles": ["viewer"]})).await;
     let token = create(&estate, json!({"label": "ci"})).await;
@@ -108,7 +108,7 @@ async fn a_token_in_use_is_announced_and_named_only_to_those_who_may_list_it() {
 }
 
 #[tokio::test]
-async fn an_expired_token_is_told_from_a_revoked_one() {
+async fn an_expired_token_is_distinguished_from_a_revoked_one() {
     let estate = Estate::new();
     let (expired, revoked) = (create(&estate, json!({"ttl_ms": HOUR})).await, create(&estate, json!({})).await);
     assert_eq!(ask(&estate, &revoked, "POST /api/v1/logout", Value::Null).await.0, 204);

@@ -1,4 +1,4 @@
-//! Who used most of a pool.
+//! Tests for the top users of a pool.
 
 use quartermaster::projection::pool_usage::MAX_CLOSED_DAYS;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ async fn report(estate: &Estate, slave: &str, sourcetype: &str, bytes: u64) {
 }
 
 #[tokio::test]
-async fn a_pool_s_largest_have_share_average_peak_and_the_week_before() {
+async fn top_users_of_a_pool_have_share_average_peak_and_previous_week() {
     let estate = Estate::new();
     estate
         .ask(201, "POST pools", json!({"name": "web", "stack": "enterprise", "quota": 500, "slaves": ["a", "b"]}))

@@ -20,7 +20,7 @@ async fn forecast(estate: &Estate) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn hours_begin_with_the_upgrade_and_outlast_a_wrong_clock() {
+async fn hourly_usage_starts_with_the_upgrade_and_survives_a_wrong_clock() {
     let estate = Estate::of_first_release();
     estate.report("a", 1).await;
     assert!(hours(&estate).await.is_empty());
@@ -52,7 +52,7 @@ async fn an_hour_in_which_the_day_ends_has_the_bytes_of_both_days() {
 }
 
 #[tokio::test]
-async fn changes_are_against_a_week_before_and_never_against_what_is_not_kept() {
+async fn changes_compare_with_a_week_earlier_only_if_it_is_retained() {
     let estate = Estate::new();
     for (day, slave, bytes) in
         [(0, "gone", 50), (0, "grew", 10), (0, "same", 99), (7, "grew", 70), (7, "new", 5), (7, "same", 99)]

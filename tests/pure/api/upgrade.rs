@@ -1,4 +1,4 @@
-//! What requests see of newer rules: refused by name before an upgrade, recorded after it.
+//! Features of newer rules are rejected with a clear error before an upgrade, and work after it.
 
 use hyper::HeaderMap;
 use hyper::header::USER_AGENT;

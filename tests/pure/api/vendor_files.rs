@@ -1,4 +1,4 @@
-//! License files that vendors have signed, made up in their shapes; and how real tools ask Splunk.
+//! Tests with synthetic license files in the vendors' formats, and with the requests of real Splunk tools.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -42,7 +42,7 @@ async fn a_vendors_file_is_refused_with_the_next_step() {
 }
 
 #[test]
-fn a_vendors_terms_can_be_signed_again_and_are_ours_then() {
+fn a_vendors_terms_can_be_re_signed_as_a_native_license() {
     let keys = [include_str!("transcripts/issuer.pem"), include_str!("transcripts/issuer-rsa.pem")];
     for (file, format, key, others) in
         [(splunk(), Format::Splunk, keys[0], "max_stack_quota"), (elastic(), Format::Elastic, keys[1], "")]

@@ -1,4 +1,4 @@
-//! A request that waits holds no view of the state: whatever changes in a state that is held must be copied.
+//! A waiting request must not hold a view, because that forces the state machine to copy whatever it modifies.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::fixture::{Cluster, PASSWORD};
 
 #[tokio::test]
-async fn a_write_drops_the_view_that_it_was_authenticated_by() {
+async fn a_write_releases_its_view() {
     let cluster = Cluster::new();
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let raw = Raw { method: Method::POST, path: "/".to_owned(), query: String::new(), headers: HeaderMap::new() };

@@ -1,4 +1,4 @@
-//! What a true-up report says.
+//! Tests for the numbers in a true-up report.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ fn the_period_is_summed_up() {
 }
 
 #[test]
-fn licenses_are_listed_for_the_time_that_they_counted() {
+fn licenses_are_listed_for_their_validity_period() {
     let mut world = World::licensed(100);
     let (starts, expires) = (Moment(START + DAY_MS / 4), Moment(START + 9 * DAY_MS / 4));
     for license in [License { starts, expires, ..license("term", 5) }, license("gone", 7)] {
@@ -88,7 +88,7 @@ fn licenses_are_listed_for_the_time_that_they_counted() {
 }
 
 #[test]
-fn use_under_a_wrong_date_is_reported_on_the_right_one() {
+fn usage_with_a_wrong_date_is_reported_on_the_correct_day() {
     let mut world = dispute(10);
     world.uses("S1", 5, 0);
     world.now += 300 * DAY_MS;
@@ -135,7 +135,7 @@ fn a_license_within_an_outage_is_listed_for_its_own_days() {
 }
 
 #[test]
-fn an_upgrade_keeps_the_late_reports_of_the_first_rules_for_good() {
+fn an_upgrade_preserves_late_reports_from_the_first_rules() {
     for between in [5, 6] {
         let mut world = World::licensed(100);
         let scope = world.everything();
@@ -153,7 +153,7 @@ fn an_upgrade_keeps_the_late_reports_of_the_first_rules_for_good() {
 }
 
 #[test]
-fn days_that_a_restore_lost_are_no_outage() {
+fn days_lost_in_a_restore_are_not_reported_as_an_outage() {
     let mut world = dispute(10);
     let (state, now) = (&world.ledger.state, Moment(world.now + 7 * DAY_MS));
     let (from, seq, address) = (state.cluster_id.clone(), state.heads.seq, state.nodes.by_id[&1].address.clone());
@@ -164,14 +164,11 @@ fn days_that_a_restore_lost_are_no_outage() {
     world.now += 2 * DAY_MS;
     world.pass();
     let notes = &verified(&world, world.everything())["signature.txt"];
-    assert!(
-        notes.contains("restore lost whatever was used on 3 of") && notes.contains("did not run on 1 of"),
-        "{notes}"
-    );
+    assert!(notes.contains("Usage for 3 of") && notes.contains("was not running on 1 of"), "{notes}");
 }
 
 #[test]
-fn what_people_typed_stays_text() {
+fn user_text_is_escaped_in_reports() {
     let mut world = World::new();
     world.must(Command::InstallLicense(Box::new(license("=1+1<script>", 5))));
     let report = verified(&world, world.everything());
@@ -217,7 +214,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, max_shrink_iters: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_report_of_any_history_has_its_numbers(steps in prop_oneof![vec(step(), 1..60), history()]) {
+    fn the_report_matches_any_history(steps in prop_oneof![vec(step(), 1..60), history()]) {
         check(steps);
     }
 }

@@ -1,4 +1,4 @@
-//! What signatures and chains prove.
+//! Tests that signatures and hash chains detect every modification.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -93,7 +93,7 @@ fn a_short_excerpt_proves_the_same_rows_but_no_later_position() {
 }
 
 #[test]
-fn what_a_node_holds_of_a_report_does_not_grow_with_its_records() {
+fn report_memory_does_not_grow_with_the_number_of_records() {
     let (keys, mut world) = (Keys::new(), dispute(1));
     let [few, many] = [1_000, 3_000].map(|refusals| {
         // Only an account's first hundred refusals of a kind are audit records.
@@ -163,13 +163,13 @@ fn signed_again(world: &World, keys: &Keys, file: &str, (from, to): (&str, &str)
 }
 
 #[test]
-fn a_good_signature_does_not_save_rows_that_contradict_their_records() {
+fn rows_that_contradict_their_records_fail_despite_a_valid_signature() {
     let (keys, world) = (Keys::new(), dispute(130));
     for (file, change, why) in [
-        ("stack-days.csv", (",130,", ",100,"), "does not agree with record"),
-        ("pool-days.csv", (",100,", ",200,"), "does not agree with record"),
-        ("refusals.csv", ("claimant", "stranger"), "does not agree with record"),
-        ("journal.txt", ("hash 6 ", "hash 1 "), "breaks at line"),
+        ("stack-days.csv", (",130,", ",100,"), "does not match record"),
+        ("pool-days.csv", (",100,", ",200,"), "does not match record"),
+        ("refusals.csv", ("claimant", "stranger"), "does not match record"),
+        ("journal.txt", ("hash 6 ", "hash 1 "), "is broken at line"),
     ] {
         let error = verify(&signed_again(&world, &keys, file, change), &keys.ca).expect_err(file).to_string();
         assert!(error.contains(why), "{file}: {error}");
@@ -193,7 +193,7 @@ fn a_signature_needs_its_own_ca_and_a_certificate_that_was_valid_then() {
 
 /// `UPDATE=1` writes the files if they are missing.
 #[test]
-fn what_was_signed_once_verifies_for_ever() {
+fn previously_signed_files_still_verify() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/audit-1");
     let paths = ["ca.pem", "position.txt", "report.tar"].map(|name| folder.join(name));
     if std::env::var_os("UPDATE").is_some() && std::fs::create_dir(&folder).is_ok() {

@@ -1,4 +1,4 @@
-//! A replay says what a cluster would have done that had the change from the start.
+//! A replay matches a cluster that had the change from the start.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -93,12 +93,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_days_over_are_those_of_a_cluster_with_that_pool(quota in 1_u64..100, days in vec([1_u64..70, 1..70, 0..9], 1..9)) {
+    fn replayed_overages_match_a_cluster_with_that_pool(quota in 1_u64..100, days in vec([1_u64..70, 1..70, 0..9], 1..9)) {
         check_volume(quota, &days);
     }
 
     #[test]
-    fn the_refused_seats_are_those_of_a_cluster_with_fewer(steps in vec((1_u64..4, 0_usize..5, any::<bool>()), 1..25)) {
+    fn replayed_refusals_match_a_cluster_with_fewer_seats(steps in vec((1_u64..4, 0_usize..5, any::<bool>()), 1..25)) {
         check_seats(&steps);
     }
 }

@@ -1,4 +1,4 @@
-//! Short histories whose figures are worked out from the manual. They hold the model to it as well as the product.
+//! Short histories with figures derived from the manual. They check both the model and the product.
 
 use std::collections::BTreeMap;
 
@@ -171,7 +171,7 @@ async fn a_day_that_is_reported_late_has_its_own_quota_and_its_slaves() {
 }
 
 #[tokio::test]
-async fn an_outage_ends_a_borrowed_seat_and_no_lease() {
+async fn an_outage_ends_a_borrow_but_not_a_lease() {
     let report = mended(&[(2, 0, LATER)], async |pair| {
         pair.set_lease(HOUR / 4);
         pair.report("S1", BEGIN, 1);

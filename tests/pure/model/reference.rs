@@ -1,5 +1,5 @@
-//! What the manual says about licenses, days, pools, reports and seats, as plainly as possible. It uses nothing of the
-//! product. Times are milliseconds since 1970, and there is one type of seat.
+//! A minimal model of the manual's rules for licenses, days, pools, reports and seats. It shares no code with the
+//! product. Times are Unix milliseconds, and there is only one seat type.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The tables of a true-up report, and what the model says that they hold.
+//! Compares the tables of a true-up report with the model.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;

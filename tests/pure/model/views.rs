@@ -1,4 +1,4 @@
-//! What the product shows through its APIs, against what the model says.
+//! Compares the product's API responses with the model.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What particular licenses grant: no more than was signed, and no less.
+//! Specific licenses grant exactly what was signed.
 
 use quartermaster::client::Expected;
 use quartermaster::domain::command::Command;
@@ -165,7 +165,7 @@ async fn a_smaller_issue_keeps_the_oldest_programs_and_counts_saved_proofs() {
 }
 
 #[tokio::test]
-async fn a_trial_takes_no_feature_grace_or_borrow_from_a_paid_license() {
+async fn a_trial_does_not_reduce_the_terms_of_a_paid_license() {
     let trial = json!({"expires": expires(30 * DAY), "grace": 0, "borrow_for": 0});
     let paid = json!({"expires": expires(20 * DAY), "features": ["gpu"], "releases_until": "2027-12-31"});
     let mut site = Site::new(NEWEST_RULES, &[(1, 0, trial), (2, 0, paid)]);

@@ -124,7 +124,7 @@ mod tests {
         assert_eq!(with(member(3)), (1, String::new()), "a released node tells nothing");
         assert_eq!(with(Member { takes_writes: Some(true), sync_us: Some(500_000), ..member(3) }), (1, String::new()));
         for (third, can_lose, words) in [
-            (Member { disk_hangs_ms: Some(2_500), ..member(3) }, 0, "the disk of node n3 has been hanging"),
+            (Member { disk_hangs_ms: Some(2_500), ..member(3) }, 0, "the disk of node n3 has been unresponsive"),
             (Member { takes_writes: Some(false), ..member(3) }, 0, "node n3 takes no writes"),
             (Member { takes_writes: Some(false), busy: true, ..member(3) }, 0, "node n3 is busy"),
             (

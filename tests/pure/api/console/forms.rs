@@ -61,7 +61,7 @@ async fn each_action_does_what_it_says() {
     }
     let key = desk.read("keys").await["items"][0]["id"].as_str().unwrap().to_owned();
     desk.act(&format!("distrust-key?name={key}"), &[("_confirmed", "issuer")]).await;
-    desk.get("/ui/licenses").await.is(200, "Its key is not trusted");
+    desk.get("/ui/licenses").await.is(200, "Signing key is not trusted");
     desk.get("/ui/do/finalize").await.is(200, "Type “test” to confirm");
 }
 
@@ -82,9 +82,9 @@ async fn a_token_is_restricted_unless_the_password_is_given() {
     let (form, job) = ("/ui/do/create-token", [("label", "job"), ("ttl_ms", "1d")]);
     desk.send(&desk.get(form).await, &job).await.is(200, "Your new token");
     let asked = desk.send(&desk.get(form).await, &[job[0], job[1], ("unrestricted", "true")]).await;
-    asked.is(400, "needs your password");
+    asked.is(400, "requires your password");
     let wrong = desk.send(&asked, &[("_own_password", "not the password")]).await;
-    wrong.is(400, "password is wrong");
+    wrong.is(400, "password is incorrect");
     assert!(!wrong.text.contains("not the password"));
     desk.send(&wrong, &[("_own_password", super::PASSWORD)]).await.is(200, "Your new token");
     let tokens = desk.read("tokens?search=job").await;
@@ -142,7 +142,7 @@ async fn a_form_survives_its_session_without_its_password() {
     desk.ask("POST", "/ui/sign-out", OURS, "").await.is(303, "");
     let sign_in = desk.send(&form, &[&[("name", "u"), ("roles", "auditor\nviewer")], NEW_PASSWORD].concat()).await;
     let wrong = desk.send(&sign_in, &[("_user", "admin"), ("_password", "another password")]).await;
-    wrong.is(401, "password is wrong");
+    wrong.is(401, "Invalid user name or password");
     let resumed = desk.sign_in_at(&wrong, "admin").await;
     for page in [&sign_in, &wrong, &resumed] {
         assert!(
@@ -151,7 +151,7 @@ async fn a_form_survives_its_session_without_its_password() {
             page.text
         );
     }
-    desk.send(&resumed, &NEW_PASSWORD[..1]).await.is(400, "the two differ");
+    desk.send(&resumed, &NEW_PASSWORD[..1]).await.is(400, "do not match");
     desk.send(&resumed, NEW_PASSWORD).await.is(303, "");
     desk.act("set-password?name=u", &[("password", PASSWORD), ("_repeated", PASSWORD)]).await;
     desk.sign_in("u").await;
@@ -215,11 +215,13 @@ async fn a_broken_form_is_refused() {
 }
 
 #[tokio::test]
-async fn one_s_own_password_is_set_only_with_the_old_one() {
+async fn changing_your_own_password_requires_the_old_one() {
     let desk = Desk::new().await;
     let form = desk.get("/ui/do/set-password?name=admin").await;
     for old in ["", "not the old password"] {
-        desk.send(&form, &[&[("_old_password", old)], NEW_PASSWORD].concat()).await.is(400, "old password is wrong");
+        desk.send(&form, &[&[("_old_password", old)], NEW_PASSWORD].concat())
+            .await
+            .is(400, "old password is incorrect");
     }
     let page = desk.send(&form, &[&[("_old_password", PASSWORD)], NEW_PASSWORD].concat()).await;
     page.is(303, "");
@@ -247,7 +249,7 @@ async fn two_edits_of_one_list_are_both_kept() {
 }
 
 #[tokio::test]
-async fn new_refuses_a_name_that_is_taken() {
+async fn creating_rejects_a_name_that_is_in_use() {
     let desk = Desk::new().await;
     desk.api("PUT", "user-groups/g", json!({"members": ["admin"]})).await;
     desk.api("PUT", "roles/r", json!({"rights": ["view"]})).await;
@@ -260,7 +262,7 @@ async fn new_refuses_a_name_that_is_taken() {
 }
 
 #[tokio::test]
-async fn a_second_click_on_delete_is_done_too_and_a_made_up_address_is_not() {
+async fn a_double_delete_succeeds_but_a_forged_success_url_does_not() {
     let desk = Desk::new().await;
     let form = desk.get("/ui/do/delete-pool?name=web").await;
     for _ in 0..2 {
@@ -278,7 +280,7 @@ async fn a_private_key_is_never_sent_back() {
 }
 
 #[tokio::test]
-async fn fewer_days_of_records_are_previewed_before_they_are_saved() {
+async fn reducing_retention_requires_a_preview() {
     let desk = Desk::new().await;
     let preview = desk.send(&desk.get("/ui/do/edit-settings").await, &[("retention_days", "4")]).await;
     preview.is(200, "from 35 to 4");

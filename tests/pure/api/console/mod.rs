@@ -1,5 +1,5 @@
-//! The console without a browser: every page and action, rights, forged forms and odd names. What needs a browser or
-//! several nodes is in scripts/tools/console/console_check.py.
+//! Tests the console without a browser: every page and action, rights, forged forms and unusual names. Tests that need a
+//! browser or several nodes are in `scripts/tools/console/console_check.py`.
 
 mod forms;
 mod pages;

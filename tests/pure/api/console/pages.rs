@@ -21,7 +21,7 @@ async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
 }
 
 #[tokio::test]
-async fn every_link_leads_to_a_page_on_which_odd_names_stay_text() {
+async fn every_link_works_and_names_are_escaped() {
     let desk = Desk::new().await;
     for name in ["\"'><script>", "=1+1", "\u{202e}שלום", "a&b=c?#%41+"] {
         desk.install(json!({"label": name, "owner": name, "quota": 1})).await;
@@ -91,6 +91,37 @@ async fn odd_parameters_break_no_page() {
 }
 
 #[tokio::test]
+async fn the_attention_card_links_to_a_page_with_all_its_items() {
+    let desk = Desk::new().await;
+    // No message exists for a seat type that is fully used, or for a missing backup.
+    for target in ["/ui/", "/ui/messages"] {
+        let page = desk.get(target).await;
+        let main = page.text.split_once("<main").expect("has a main element").1;
+        assert!(main.contains("No seat of review is free") && main.contains("No backup"), "{main}");
+    }
+    desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show all");
+}
+
+#[tokio::test]
+async fn a_license_page_labels_the_series_id() {
+    let desk = Desk::new().await;
+    let licenses = desk.read("licenses?search=Acme").await;
+    let page = desk.get(&format!("/ui/license?name={}", licenses["items"][0]["id"].as_str().expect("an id"))).await;
+    page.is(200, ">Series id<");
+    assert!(!page.text.contains(">Issue</bdi></dt>"), "{}", page.text);
+}
+
+#[tokio::test]
+async fn times_in_error_messages_are_in_the_clusters_zone() {
+    let desk = Desk::new().await;
+    desk.api("PATCH", "settings", json!({"zone": "Asia/Tokyo"})).await;
+    // Tokyo is nine hours ahead of UTC, where it is 10:00.
+    desk.get("/ui/?at=2030-01-01T00:00:00Z")
+        .await
+        .is(400, "2030-01-01 09:00 is in the future; cluster time is 2026-11-22 19:00");
+}
+
+#[tokio::test]
 async fn rights_are_those_of_the_api() {
     let mut desk = Desk::new().await;
     desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]})).await;
@@ -105,19 +136,19 @@ async fn rights_are_those_of_the_api() {
 }
 
 #[tokio::test]
-async fn every_screen_shows_the_past_and_changes_nothing_there() {
+async fn every_screen_has_a_read_only_historical_view() {
     let desk = Desk::new().await;
     let then = desk.read("cluster").await["applied_seq"].clone();
     desk.act("delete-pool?name=web", &[("_confirmed", "web")]).await;
     let pages = crawl(&desk, &format!("/ui/?at={then}")).await;
     for (target, page) in &pages {
-        page.is(200, if target.contains("/export/") { "" } else { "This is the past" });
+        page.is(200, if target.contains("/export/") { "" } else { "This is a historical view" });
         assert!(!page.text.contains("/ui/do/") && !page.text.contains("Delete pool"), "{target}");
     }
     pages[&format!("/ui/pool?at={then}&name=web")].is(200, "3 GB of 1 GB · 300%");
     desk.ask("POST", &format!("/ui/do/delete-pool?name=web&at={then}"), OURS, "_confirmed=web")
         .await
-        .is(400, "The past");
+        .is(400, "historical view");
 }
 
 #[tokio::test]
@@ -148,14 +179,14 @@ async fn an_export_has_all_rows_and_all_columns() {
 }
 
 #[tokio::test]
-async fn a_source_shows_with_its_license_its_use_and_its_days() {
+async fn a_source_page_shows_licenses_usage_and_history() {
     let desk = Desk::new().await;
     desk.cluster.upgrade();
     let license = r#"{"id": "a", "label": "<i>Logs", "kind": "gold", "meter": "nodes", "amount": 5, "unit": "nodes"}"#;
     let meter = r#"{"name": "nodes", "unit": "nodes", "daily": false, "limit": 5, "used": 4}"#;
     let report = format!(r#"{{"kind": "elastic", "licenses": [{license}], "meters": [{meter}]}}"#);
     assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/es/readings", &report).await.0, 204);
-    for (page, words) in [("sources", "4 of 5"), ("source?name=es", "Highest of each day")] {
+    for (page, words) in [("sources", "4 of 5"), ("source?name=es", "Daily peak")] {
         let html = desk.get(&format!("/ui/{page}")).await.text;
         assert!(html.contains(words) && html.contains("Logs") && !html.contains("<i>"), "{html}");
     }

@@ -147,10 +147,13 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             format!("the request body is larger than {limit_bytes} bytes"),
         )
         .with(CONNECTION, "close"),
-        BadRequest::TooSlow => error(StatusCode::REQUEST_TIMEOUT, "timeout_exception", "timed out reading the request body")
-            .with(CONNECTION, "close"),
+        BadRequest::TooSlow => {
+            error(StatusCode::REQUEST_TIMEOUT, "timeout_exception", "timed out reading the request body")
+                .with(CONNECTION, "close")
+        }
         BadRequest::CutOff { what } => {
-            error(bad, "i_o_exception", format!("the request body is incomplete: {}", shown(what))).with(CONNECTION, "close")
+            error(bad, "i_o_exception", format!("the request body is incomplete: {}", shown(what)))
+                .with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
             error(StatusCode::UNSUPPORTED_MEDIA_TYPE, ILLEGAL, "only gzip compression is supported")
@@ -285,9 +288,11 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
             error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1")
         }
         Unavailable::Busy => error(busy, "es_rejected_execution_exception", message).with(RETRY_AFTER, "1"),
-        Unavailable::Unknown => {
-            error(busy, "process_cluster_event_timeout_exception", format!("{message}; check whether it took effect before retrying"))
-        }
+        Unavailable::Unknown => error(
+            busy,
+            "process_cluster_event_timeout_exception",
+            format!("{message}; check whether it took effect before retrying"),
+        ),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "content_too_long_exception", message),
         Unavailable::Membership(_) => error(StatusCode::CONFLICT, "illegal_state_exception", message),
     }

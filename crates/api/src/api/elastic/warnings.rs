@@ -23,7 +23,9 @@ fn lost_features(from: &str, to: &str) -> Vec<&'static str> {
 
 fn consequence(feature: &str) -> &'static str {
     match feature {
-        "security" => "Authentication realms, document and field level security, and audit logging at this level will be disabled.",
+        "security" => {
+            "Authentication realms, document and field level security, and audit logging at this level will be disabled."
+        }
         "watcher" => "Watcher will be disabled",
         "monitoring" => "Multi-cluster monitoring will be disabled, and data retention returns to the default.",
         "logstash" => "Logstash will no longer poll for centrally-managed pipelines",

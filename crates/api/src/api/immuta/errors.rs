@@ -75,7 +75,9 @@ fn bad_request(bad_request: &BadRequest) -> Response {
         BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", shown(what))),
         BadRequest::BadHeader { name, what } => boom(bad, format!("Invalid request headers input: {name}: {what}")),
         BadRequest::BadBody { what } => boom(bad, shown(what)),
-        BadRequest::TooDeep { limit } => boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep")),
+        BadRequest::TooDeep { limit } => {
+            boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep"))
+        }
         BadRequest::TooLarge { limit_bytes } => boom(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("Payload content length greater than maximum allowed: {limit_bytes}"),
@@ -108,9 +110,10 @@ fn auth_error(auth_error: AuthError) -> Response {
             boom(StatusCode::TOO_MANY_REQUESTS, "too many failed logins for this user from this address")
                 .with("retry-after", &retry_after_s.to_string())
         }
-        AuthError::Forbidden { needs } => {
-            boom(StatusCode::FORBIDDEN, format!("Insufficient permission: this request requires the `{}` right", needs.name()))
-        }
+        AuthError::Forbidden { needs } => boom(
+            StatusCode::FORBIDDEN,
+            format!("Insufficient permission: this request requires the `{}` right", needs.name()),
+        ),
         AuthError::Busy => {
             boom(StatusCode::SERVICE_UNAVAILABLE, "too many password checks are in progress").with("retry-after", "1")
         }

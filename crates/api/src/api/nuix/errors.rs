@@ -72,10 +72,12 @@ fn bad_request(bad_request: &BadRequest) -> Response {
     let bad = |code, message: String| error(StatusCode::BAD_REQUEST, code, message);
     match bad_request {
         BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", "path not found"),
-        BadRequest::WrongMethod { allow } => {
-            error(StatusCode::METHOD_NOT_ALLOWED, "METHOD_NOT_ALLOWED", format!("method not allowed; this path supports {allow}"))
-                .with("allow", allow)
-        }
+        BadRequest::WrongMethod { allow } => error(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "METHOD_NOT_ALLOWED",
+            format!("method not allowed; this path supports {allow}"),
+        )
+        .with("allow", allow),
         BadRequest::NotUtf8 => bad("INVALID_REQUEST_FORMAT", "the path, query or form is not valid UTF-8".to_owned()),
         BadRequest::BadQuery { name, what } if what == MISSING => {
             bad("REQUIRED_ARGUMENT_MISSING", format!("{name} is required"))
@@ -86,7 +88,9 @@ fn bad_request(bad_request: &BadRequest) -> Response {
         }
         BadRequest::BadHeader { name, what } => bad("INVALID_ARGUMENT", format!("header {name}: {what}")),
         BadRequest::BadBody { what } => bad("INVALID_REQUEST_FORMAT", shown(what)),
-        BadRequest::TooDeep { limit } => bad("INVALID_REQUEST_FORMAT", format!("the request body is nested more than {limit} levels deep")),
+        BadRequest::TooDeep { limit } => {
+            bad("INVALID_REQUEST_FORMAT", format!("the request body is nested more than {limit} levels deep"))
+        }
         BadRequest::TooLarge { limit_bytes } => error(
             StatusCode::PAYLOAD_TOO_LARGE,
             "FILE_TOO_LARGE",
@@ -98,7 +102,8 @@ fn bad_request(bad_request: &BadRequest) -> Response {
                 .with("connection", "close")
         }
         BadRequest::CutOff { what } => {
-            bad("INVALID_REQUEST_FORMAT", format!("the request body is incomplete: {}", shown(what))).with("connection", "close")
+            bad("INVALID_REQUEST_FORMAT", format!("the request body is incomplete: {}", shown(what)))
+                .with("connection", "close")
         }
         BadRequest::Compressed => unsupported("compressed request bodies are not supported"),
         BadRequest::WrongType { wants } => unsupported(&format!("the body must be {wants}")),
@@ -127,7 +132,10 @@ fn auth_error(auth_error: AuthError) -> Response {
         AuthError::Forbidden { needs } => error(
             StatusCode::FORBIDDEN,
             "UNAUTHORISED",
-            format!("the token belongs to another user's session, or the request requires the `{}` right", needs.name()),
+            format!(
+                "the token belongs to another user's session, or the request requires the `{}` right",
+                needs.name()
+            ),
         ),
         AuthError::Busy => {
             error(StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE", "too many password checks are in progress")

@@ -86,8 +86,8 @@ pub(super) async fn login(call: &mut Call) -> Result {
         client: "".into(),
     }));
     let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await?;
-    let session =
-        granted_session(&answer).ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
+    let session = granted_session(&answer)
+        .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
     let logged_in = LoggedIn {
         username: session.user.to_string(),
         auth_token: token,

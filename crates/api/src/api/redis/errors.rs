@@ -74,23 +74,30 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::UnknownPath => {
             error(StatusCode::NOT_FOUND, "unknown_uri", format!("path {} not found", shown(&head.shown_path())))
         }
-        BadRequest::WrongMethod { allow } => {
-            error(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", format!("method not allowed; this path supports {allow}")).with(ALLOW, allow)
-        }
+        BadRequest::WrongMethod { allow } => error(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "wrong_method",
+            format!("method not allowed; this path supports {allow}"),
+        )
+        .with(ALLOW, allow),
         BadRequest::NotUtf8 => error(bad, "bad_request", "the path or query is not valid UTF-8"),
         BadRequest::BadQuery { name, what } => error(bad, "bad_request", format!("parameter {name}: {}", shown(what))),
         BadRequest::BadHeader { name, what } => error(bad, "bad_request", format!("header {name}: {what}")),
         BadRequest::BadBody { what } => error(bad, "bad_request", what.clone()),
-        BadRequest::TooDeep { limit } => error(bad, "bad_request", format!("the request body is nested more than {limit} levels deep")),
-        BadRequest::TooLarge { limit_bytes } => {
-            error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("the request body is larger than {limit_bytes} bytes"))
-                .with(CONNECTION, "close")
+        BadRequest::TooDeep { limit } => {
+            error(bad, "bad_request", format!("the request body is nested more than {limit} levels deep"))
         }
-        BadRequest::TooSlow => {
-            error(StatusCode::REQUEST_TIMEOUT, "too_slow", "timed out reading the request body").with(CONNECTION, "close")
-        }
+        BadRequest::TooLarge { limit_bytes } => error(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "too_large",
+            format!("the request body is larger than {limit_bytes} bytes"),
+        )
+        .with(CONNECTION, "close"),
+        BadRequest::TooSlow => error(StatusCode::REQUEST_TIMEOUT, "too_slow", "timed out reading the request body")
+            .with(CONNECTION, "close"),
         BadRequest::CutOff { what } => {
-            error(bad, "bad_request", format!("the request body is incomplete: {}", shown(what))).with(CONNECTION, "close")
+            error(bad, "bad_request", format!("the request body is incomplete: {}", shown(what)))
+                .with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
             error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", "compressed request bodies are not supported")
@@ -112,9 +119,11 @@ fn auth_error(auth_error: AuthError) -> ErrorBody {
             error(StatusCode::TOO_MANY_REQUESTS, "locked_out", "too many failed logins for this user from this address")
                 .with(RETRY_AFTER, &retry_after_s.to_string())
         }
-        AuthError::Forbidden { needs } => {
-            error(StatusCode::FORBIDDEN, "insufficient_permissions", format!("this request requires the `{}` right", needs.name()))
-        }
+        AuthError::Forbidden { needs } => error(
+            StatusCode::FORBIDDEN,
+            "insufficient_permissions",
+            format!("this request requires the `{}` right", needs.name()),
+        ),
         AuthError::LicenseEnded => error(
             StatusCode::FORBIDDEN,
             "license_ended",

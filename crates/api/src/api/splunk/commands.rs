@@ -23,9 +23,7 @@ pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
 pub(super) fn pool_changes(name: &str, args: &Args) -> Result<EditPool, ApiError> {
     let append = match (args.flag("append_slaves")?, args.flag("append_peers")?) {
         (Some(one), Some(other)) if one != other => {
-            return Err(wrong(
-                "\"append_slaves\" and \"append_peers\" are aliases; specify only one of them.",
-            ));
+            return Err(wrong("\"append_slaves\" and \"append_peers\" are aliases; specify only one of them."));
         }
         (one, other) => one.or(other).unwrap_or(false),
     };
@@ -44,7 +42,10 @@ fn quota(text: &str) -> Result<Quota, ApiError> {
         return Ok(Quota::Max);
     }
     quantity::bytes(text).map(Quota::Bytes).map_err(|_why| {
-        wrong(format!("quota must be MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".", shown(text)))
+        wrong(format!(
+            "quota must be MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".",
+            shown(text)
+        ))
     })
 }
 

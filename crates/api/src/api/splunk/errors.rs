@@ -161,7 +161,9 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::BadQuery { name, what } => error(bad, format!("Argument \"{name}\": {}.", shown(what))),
         BadRequest::BadHeader { name, what } => error(bad, format!("Header {name}: {}.", shown(what))),
         BadRequest::BadBody { what } => error(bad, what.as_str()),
-        BadRequest::TooDeep { limit } => error(bad, format!("The request body is nested more than {limit} levels deep.")),
+        BadRequest::TooDeep { limit } => {
+            error(bad, format!("The request body is nested more than {limit} levels deep."))
+        }
         BadRequest::TooLarge { limit_bytes } => {
             error(StatusCode::PAYLOAD_TOO_LARGE, format!("The request is larger than {limit_bytes} bytes."))
                 .with(CONNECTION, "close")
@@ -172,7 +174,9 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::CutOff { what } => {
             error(bad, format!("The request body is incomplete: {}.", shown(what))).with(CONNECTION, "close")
         }
-        BadRequest::Compressed => error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed request bodies are not supported."),
+        BadRequest::Compressed => {
+            error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed request bodies are not supported.")
+        }
         BadRequest::WrongType { wants } => {
             error(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("Unsupported content type; expected {wants}."))
         }

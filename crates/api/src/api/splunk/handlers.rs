@@ -88,9 +88,7 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
         Action::Activate => {
             check(takes)?;
             if args.flag("is_active")? == Some(false) {
-                return Err(wrong(
-                    "A group is deactivated by activating another one: POST is_active=1 to that group.",
-                ));
+                return Err(wrong("A group is deactivated by activating another one: POST is_active=1 to that group."));
             }
             let answer = call.submit(Command::ActivateGroup { group: name.into() }, b"is_active").await?;
             respond(call, &answer.view, mode, ResponseEntry::Nothing).await

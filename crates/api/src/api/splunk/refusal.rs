@@ -45,14 +45,16 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
             "failed to add because: license {} was permanently revoked. Ask the issuer for a new one.",
             hex(license).to_ascii_uppercase()
         )),
-        Refusal::LicenseSuperseded { number, newest } => bad(format!(
-            "failed to add because: issue {number} of this license is superseded by issue {newest}"
-        )),
+        Refusal::LicenseSuperseded { number, newest } => {
+            bad(format!("failed to add because: issue {number} of this license is superseded by issue {newest}"))
+        }
         Refusal::LicenseRemovedForGood { license } => bad(format!(
             "failed to add because: license {} was removed, and its terms do not allow adding it again",
             hex(license).to_ascii_uppercase()
         )),
-        Refusal::NotYetValid { starts } => bad(format!("failed to add because: the license is not valid until {starts}")),
+        Refusal::NotYetValid { starts } => {
+            bad(format!("failed to add because: the license is not valid until {starts}"))
+        }
         Refusal::OtherCluster { license, cluster } => bad(format!(
             "failed to add because: the license is for cluster {}, but this is cluster {}",
             shown(license),
@@ -70,7 +72,9 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
             "Cannot activate group {}: it has no license, or is a trial that has been deactivated. Install a license for it first.",
             shown(group)
         )),
-        Refusal::NoSuchStack { stack } => bad(format!("Stack {} not found. Install a license for it first, or see licenser/stacks.", shown(stack))),
+        Refusal::NoSuchStack { stack } => {
+            bad(format!("Stack {} not found. Install a license for it first, or see licenser/stacks.", shown(stack)))
+        }
         Refusal::PoolExists { pool } => conflict(format!("An object with name={} already exists", shown(pool))),
         Refusal::PoolIsFixed { pool: _, stack } => bad(format!("Can't edit a pool in stack: {}", shown(stack))),
         Refusal::StackNotPoolable { stack } => bad(format!("Can't create a pool in stack: {}", shown(stack))),
@@ -82,20 +86,23 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
             "quota of {asked_bytes} bytes exceeds the {free_bytes} bytes left in the stack. Shrink or delete another \
                  pool first."
         )),
-        Refusal::CatchAllExists { pool } => {
-            bad(format!("Pool {} already accepts all slaves (*). List the slaves by name, or remove * from that pool first.", shown(pool)))
-        }
-        Refusal::SlaveInOtherPool { slave, pool } => {
-            bad(format!("Slave {} already belongs to pool {}. Remove it from that pool first.", shown(slave), shown(pool)))
-        }
+        Refusal::CatchAllExists { pool } => bad(format!(
+            "Pool {} already accepts all slaves (*). List the slaves by name, or remove * from that pool first.",
+            shown(pool)
+        )),
+        Refusal::SlaveInOtherPool { slave, pool } => bad(format!(
+            "Slave {} already belongs to pool {}. Remove it from that pool first.",
+            shown(slave),
+            shown(pool)
+        )),
         Refusal::BadName { what, name } => bad(format!(
             "\"{}\" is not a valid {what} name: use 1 to 100 characters without slashes or control characters.",
             shown(name)
         )),
-        Refusal::OutOfRange { what, asked, least, most } => bad(format!("{what} must be between {least} and {most}, not {asked}.")),
-        Refusal::TooMany { what, limit } => {
-            conflict(format!("Limit of {limit} {what} reached. Remove some first."))
+        Refusal::OutOfRange { what, asked, least, most } => {
+            bad(format!("{what} must be between {least} and {most}, not {asked}."))
         }
+        Refusal::TooMany { what, limit } => conflict(format!("Limit of {limit} {what} reached. Remove some first.")),
         Refusal::CredentialStale => error(StatusCode::UNAUTHORIZED, "call not properly authenticated"),
         Refusal::IdempotencyMismatch { key } => error(
             StatusCode::UNPROCESSABLE_ENTITY,

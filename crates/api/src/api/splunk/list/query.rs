@@ -67,7 +67,10 @@ impl ListQuery {
             Some("alpha_case") => SortMode::AlphaCase,
             Some("num") => SortMode::Num,
             Some(other) => {
-                return Err(wrong(format!("sort_mode must be auto, alpha, alpha_case or num, not \"{}\".", shown(other))));
+                return Err(wrong(format!(
+                    "sort_mode must be auto, alpha, alpha_case or num, not \"{}\".",
+                    shown(other)
+                )));
             }
         };
         Ok(ListQuery {
