@@ -91,7 +91,8 @@ def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
     yield from differences(one["status"], answer.status, "status")
     yield from differences(one["kind"], answer.kind, "content type")
     old, new = one["answer"], shown(answer)
-    if one["path"].startswith("/api/v1/") and "json" in one["kind"]:
+    is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
+    if is_native and "json" in one["kind"]:
         old, new = without_wording(old), without_wording(new)
     texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
     yield from lost_lines(old, new) if texts else differences(old, new)

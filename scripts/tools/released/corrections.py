@@ -1,5 +1,6 @@
 """Recorded answers that were wrong or said too little, as they are now."""
 
+import json
 import re
 from typing import Any
 
@@ -11,9 +12,28 @@ NO_LOSS = ("license This year (", "license Ends on the third day (", "License Sp
 VAGUE = ": what it gave counts no more"
 """The end of messages that now say what dropped."""
 
+REWORDED_ERRORS = {
+    r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
+    r"\(the right (\w+)\)": r"(requires the `\1` right)",
+    r"this needs the right (\w+)": r"this request requires the `\1` right",
+    r"this needs a credential: Basic, or a token as Bearer": "authentication is required; use Basic, or a Bearer token",
+    r"user and password, or the token, are not good": "invalid credentials",
+    r"failed logins of this user": "failed logins for this user",
+    r"a string is needed": "expected a string",
+    r"is (\d+) to (\d+), not (\d+); choose a number within these bounds": (
+        r"must be between \1 and \2, not \3; choose a value in that range"
+    ),
+}
+"""Our own sentences in the vendors' error formats. All other text in those formats must stay as it was recorded."""
+
 
 def corrected(one: Question) -> Question:
-    """A question about messages or the forecast, with today's answer."""
+    """Returns a recorded request with the response that is expected today."""
+    if one["status"] >= 400:
+        text = json.dumps(one["answer"])
+        for old, new in REWORDED_ERRORS.items():
+            text = re.sub(old, new, text)
+        one = {**one, "answer": json.loads(text)}
     if not re.search("/(messages|forecast)", one["path"]):
         return one
     answer = one["answer"]
