@@ -1,4 +1,4 @@
-//! Sessions: taking a seat, waiting for one, keeping, claiming, borrowing and giving it back.
+//! Handlers for sessions: taking, waiting for, renewing, claiming, borrowing and returning seats.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,16 +33,16 @@ use crate::api::response::Response;
 use crate::api::{borrow_proof, submit};
 use crate::auth::token;
 
-/// Longest wait for a seat. A long poll may continue after the request's own deadline, which leaves time for the claim.
+/// Maximum wait for a seat. A long poll gets an extended deadline, which leaves time for the claim.
 const WAIT_MS: u64 = 20_000;
-/// Least time for the claim after a wait, because the request's own deadline may have passed by then.
+/// Minimum time allowed for the claim after a wait, because the request's own deadline may have passed by then.
 const CLAIM: Duration = Duration::from_secs(5);
-/// How often a waiting request checks whether it has its seat, while few requests wait on this node.
+/// The polling interval of a waiting request while few requests are waiting on this node.
 const CHECK_MS: u64 = 20;
-/// How many checks all waiting requests of a node make together in a millisecond. More would be noticeable.
+/// Maximum number of polls per millisecond by all waiting requests together. More would slow the node down.
 const CHECKS_PER_MS: u64 = 50;
 
-/// How many requests wait on this node.
+/// The number of requests that are waiting on this node.
 static WAITING: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the caller's own seat.
@@ -60,7 +60,7 @@ pub(in crate::api::native) async fn release(call: &mut Call) -> Result {
     end(call, id, SeatCommand::Release { id, even_borrowed }, &body).await
 }
 
-/// A session or queue entry as the API shows it.
+/// Converts a session or queue entry to its API form.
 pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
     match view {
         SeatView::Session(session) => schema::Seat {
@@ -119,7 +119,7 @@ fn one(state: &State, id: u64) -> Result<schema::Seat> {
     Ok(seat(state, &found))
 }
 
-/// Lists the caller's own sessions and queue entries; with the right to view the cluster, everybody's.
+/// Lists the caller's own sessions and queue entries, or everyone's if the caller has the `view` right.
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     may_see(call)?;
     let param = |name| call.head.param(name).map(Name::from);
@@ -158,7 +158,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     })
 }
 
-/// What the list's filters read of a session or queue entry. Its row costs more: a place in the queue is counted.
+/// The fields of a session or queue entry that filters need. A full row costs more, because of its queue position.
 struct Listed<'a> {
     id: u64,
     state: SeatState,
@@ -205,7 +205,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 
 fn wait_time(wait_ms: u64) -> Result<Duration> {
     if wait_ms > WAIT_MS {
-        return Err(bad_body(format!("wait_ms is at most {WAIT_MS}; ask again to wait longer, the place is kept")));
+        return Err(bad_body(format!("wait_ms must be at most {WAIT_MS}; to wait longer, repeat the request, which keeps its place in the queue")));
     }
     Ok(Duration::from_millis(wait_ms))
 }
@@ -217,7 +217,7 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     let over = match request.over.as_deref() {
         None | Some("clamp") => OverflowPolicy::Clamp,
         Some("refuse") => OverflowPolicy::Refuse,
-        Some(_) => return Err(bad_body("over is clamp or refuse")),
+        Some(_) => return Err(bad_body("over must be clamp or refuse")),
     };
     let token = if request.token && !call.head.dry_run { Some(new_token()?) } else { None };
     let command = Checkout {
@@ -240,7 +240,7 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
             return Err(error);
         }
     };
-    let id = seat_of(&answer.outcome).ok_or_else(|| missing("seat or place in line", "of this request"))?;
+    let id = seat_of(&answer.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
     let state = wait_for_seat(call, answer.view, id, wait).await?.state;
     let held = state.seats.sessions.get(&id);
     if let Some(session) = held {
@@ -266,7 +266,7 @@ fn seat_reply(state: &State, id: u64, token: Option<String>) -> Result {
     Ok(Response::json(status, &schema::SeatAnswer { token, seat }).with("cache-control", "no-store"))
 }
 
-/// Gives the session this token. The caller's idempotency key is not used, because it belongs to the checkout.
+/// Assigns a token to the session. The caller's idempotency key is not used, because it belongs to the checkout.
 async fn set_token(call: &Call, id: u64, token: String, hash: Hash) -> Result {
     let command = Command::Seat(SeatCommand::Claim { id, hash });
     let mut head = Head::clone(&call.head);
@@ -296,8 +296,7 @@ impl Waiting {
         Waiting
     }
 
-    /// How long until the next check. It grows with the number of waiting requests, so that all checks together cost
-    /// the same.
+    /// Returns the time until the next poll. It grows with the number of waiting requests, so the total cost is constant.
     fn pause(&self) -> Duration {
         Duration::from_millis(CHECK_MS.max(WAITING.load(Ordering::Relaxed) / CHECKS_PER_MS))
     }
@@ -309,10 +308,10 @@ impl Drop for Waiting {
     }
 }
 
-/// Waits until an entry has left the queue, for at most half of the time that the entry is kept. This node's state is
-/// enough, because the log brings the change to every node.
+/// Waits until an entry leaves the queue, for at most half of its lease. Local state is enough, because the log
+/// replicates the change to every node.
 async fn wait_for_seat(call: &Call, now: View, id: u64, most: Duration) -> Result<View> {
-    // no other state has the entry of a dry run
+    // The entry of a dry run exists only in the previewed state.
     let entry = now.state.seats.queue_entries.get(&id).filter(|_| !call.head.dry_run);
     let Some(entry) = entry else { return Ok(now) };
     let kept = Duration::from_millis(now.state.seats.rules_of(&entry.seat_type).place_ms / 2);
@@ -347,7 +346,7 @@ pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
     let id = call.number()?;
     let (request, body) = call.json::<schema::BorrowRequest>().await?;
     if let Some(signer) = &call.cx.signer {
-        // no seat is borrowed that could get no proof
+        // Check first that a proof can be signed, so that no seat is borrowed without one.
         signer.at(call.view().state.now.seconds()).map_err(failed)?;
     }
     let answer = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
@@ -378,7 +377,7 @@ fn count(head: &Head, seat_type: &str, result: &'static str, reason: &'static st
     }
 }
 
-/// Counts a failed checkout. Only types that exist have series of their own, because a client can send any text.
+/// Counts a failed checkout. Only existing seat types get their own series, because clients can send any name.
 fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &ApiError) {
     let (result, reason) = match error {
         ApiError::Refused(Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. }) => ("denied", "no_seats"),
