@@ -3,7 +3,7 @@
 /// The byte-order mark. At the start of a file it tells spreadsheets that the file is UTF-8.
 pub const BOM: &str = "\u{feff}";
 /// Maximum number of digits that a spreadsheet preserves in a number.
-const DIGITS: usize = 15;
+const MAX_DIGITS: usize = 15;
 /// Leading characters that make a spreadsheet evaluate a cell as a formula, including their full-width forms.
 const FORMULA: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '\u{ff1d}', '\u{ff0b}', '\u{ff0d}', '\u{ff20}'];
 
@@ -11,7 +11,7 @@ const FORMULA: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '\u{ff1d}', '
 #[must_use]
 pub fn line(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let cell = |text: &str| {
-        let is_number = text.len() <= DIGITS && text.bytes().all(|byte| byte.is_ascii_digit());
+        let is_number = text.len() <= MAX_DIGITS && text.bytes().all(|byte| byte.is_ascii_digit());
         if is_number && (text == "0" || !text.starts_with('0')) { text.to_owned() } else { quoted(text) }
     };
     cells.into_iter().map(|text| cell(text.as_ref())).collect::<Vec<_>>().join(",") + "\n"

@@ -50,10 +50,10 @@ impl Problem {
     }
 
     pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
-        Problem::in_reply(&DialectId::Native.error(head, &error.into()))
+        Problem::from_response(&DialectId::Native.error(head, &error.into()))
     }
 
-    fn in_reply(response: &Response) -> Problem {
+    fn from_response(response: &Response) -> Problem {
         let error = Box::new(body::<ErrorResponse>(response).unwrap_or_default().error);
         let record = header(response, "quartermaster-record").map(str::to_owned);
         let message = for_people(Refusal::from_parts(&error.code, &error.numbers), &error.message);
@@ -123,7 +123,7 @@ impl Api {
                 let is_open = |second: &Problem| first.may_have_been_done() && second.record.is_none();
                 self.send(call).await.map_err(|second| if is_open(&second) { first.clone() } else { second })
             }
-            answer => answer,
+            response => response,
         }
     }
 
@@ -135,7 +135,7 @@ impl Api {
         let (cx, request) = (Arc::clone(&self.cx), self.request(call));
         Box::pin(async move {
             let response = DialectId::Native.serve(cx, request?).await;
-            if response.status.is_success() { Ok(response) } else { Err(Problem::in_reply(&response)) }
+            if response.status.is_success() { Ok(response) } else { Err(Problem::from_response(&response)) }
         })
     }
 

@@ -57,7 +57,7 @@ impl Console {
     pub async fn serve(&self, request: Request) -> Response {
         let started = Instant::now();
         let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");
-        let work = Box::pin(self.clone().answer(request));
+        let work = Box::pin(self.clone().respond(request));
         let mut response = match &self.cx.offload {
             Some(offload) => offload.run(work).await,
             None => work.await,
@@ -73,7 +73,7 @@ impl Console {
             .with("referrer-policy", "same-origin")
     }
 
-    async fn answer(self, mut request: Request) -> Response {
+    async fn respond(self, mut request: Request) -> Response {
         let response = match (request.head.method.as_str(), request.head.path.as_slice()) {
             (_, []) => Ok(Url::page("").redirect()),
             ("GET" | "HEAD", [_, folder, name]) if folder == "assets" => assets::serve(name),

@@ -13,7 +13,7 @@ use super::visit::Visit;
 /// Rows on a page.
 pub(super) const ROWS: usize = 50;
 /// Maximum number of rows that are sorted, which is one page of the API.
-const SORTED: usize = 10_000;
+const MAX_SORTED_ROWS: usize = 10_000;
 
 /// A parameter of the API that the reader can set.
 #[derive(Clone, Copy)]
@@ -60,8 +60,8 @@ impl List<'_> {
             Ok(page) => {
                 let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
                 section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
-                if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(SORTED) {
-                    section.note += &format!(", only the first {} are sorted", grouped(SORTED as u64));
+                if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(MAX_SORTED_ROWS) {
+                    section.note += &format!(", only the first {} are sorted", grouped(MAX_SORTED_ROWS as u64));
                 }
                 section
             }
@@ -76,13 +76,13 @@ impl List<'_> {
         sorting: &Sorting,
         row: impl Fn(&T) -> Vec<Cell>,
     ) -> Result<Page<Vec<Cell>>> {
-        let skipped = self.param(visit, "after").parse().unwrap_or(0).min(SORTED - ROWS);
+        let skipped = self.param(visit, "after").parse().unwrap_or(0).min(MAX_SORTED_ROWS - ROWS);
         let (end, url) = (skipped + ROWS, self.filtered(visit, Url::api(self.name)));
         let order = self.orders.iter().find(|(head, _)| *head == sorting.head);
         let sign = if sorting.is_descending { "-" } else { "" };
         let url = match order {
-            Some((_, word)) => url.with("sort", format!("{sign}{word}")).with("limit", SORTED.min(end + 1)),
-            None => url.with("limit", SORTED),
+            Some((_, word)) => url.with("sort", format!("{sign}{word}")).with("limit", MAX_SORTED_ROWS.min(end + 1)),
+            None => url.with("limit", MAX_SORTED_ROWS),
         };
         let page: Page<T> = visit.api.get(url).await?;
         let mut rows: Vec<Vec<Cell>> = page.items.iter().map(row).collect();

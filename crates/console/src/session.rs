@@ -31,7 +31,7 @@ const PLAIN_COOKIE: &str = "qm";
 /// The lifetime of a read-only session that only this node knows about.
 const LOCAL_TIME: Duration = Duration::from_secs(600);
 /// Maximum number of such sessions. A further one evicts the oldest.
-const LOCAL_SESSIONS: usize = 1_000;
+const MAX_LOCAL_SESSIONS: usize = 1_000;
 
 const USER: &str = "_user";
 const PASSWORD: &str = "_password";
@@ -97,7 +97,7 @@ impl Sessions {
         let credential = Credentials::Verified(caller.map_err(|error| Problem::of(head, error))?.actor);
         let (token, hash) = token::fresh().map_err(|why| Problem::of(head, why))?;
         let mut sessions = self.local();
-        sessions.truncate(LOCAL_SESSIONS - 1);
+        sessions.truncate(MAX_LOCAL_SESSIONS - 1);
         sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });
         api.credential = Some(credential);
         Ok(set_cookie(head, &token))

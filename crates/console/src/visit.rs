@@ -89,7 +89,7 @@ impl Visit {
         hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
     }
 
-    pub(super) fn is_past(&self) -> bool {
+    pub(super) fn is_historical(&self) -> bool {
         !self.api.at.is_empty()
     }
 
@@ -97,7 +97,7 @@ impl Visit {
     pub(super) fn read_only(&self) -> Option<Problem> {
         let is_local = matches!(self.api.credential, Some(Credentials::Verified(_)));
         let may_wait = self.api.head.method == Method::POST && !is_local && self.api.has_majority();
-        if self.is_past() {
+        if self.is_historical() {
             Some(Problem::bad_input("changes are not possible in a historical view"))
         } else if self.age.is_some() && !may_wait {
             Some(Problem::new(
@@ -164,7 +164,7 @@ impl Visit {
         let mut page = page.unwrap_or_else(Page::from);
         page.localize_times(&self.clock);
         page.notices.splice(0..0, self.banners());
-        page.is_live &= !self.is_past();
+        page.is_live &= !self.is_historical();
         let status = self.api.cx.replica.status();
         let own = status.members.iter().find(|member| member.id == status.node);
         let others = status.members.iter().filter(|member| member.id != status.node && member.down_since.is_none());
@@ -174,18 +174,18 @@ impl Visit {
             node: own.map_or("this node", |own| &own.member.name),
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
             takes_writes: self.age.is_none(),
-            shown: self.shown(),
+            data_time: self.data_time(),
             screens: screens::open_to(self).map(|(name, title)| (name, title, self.page(name))).collect(),
             attention: self.attention.as_ref().map(|items| attention::summary(self, items)),
             here: list::first_pages(self.here()).with("at", ""),
-            at: if self.is_past() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },
+            at: if self.is_historical() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },
         };
         framed_page(&page, frame)
     }
 
     /// Formats the time that the page's data is from.
-    fn shown(&self) -> String {
-        let age = self.age.filter(|_| !self.is_past()).unwrap_or_default();
+    fn data_time(&self) -> String {
+        let age = self.age.filter(|_| !self.is_historical()).unwrap_or_default();
         let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
         format!("{} {}", self.clock.zone.format(at, "%F %T"), self.clock.zone.abbreviation(at))
     }
@@ -199,7 +199,7 @@ impl Visit {
         });
         let past = self.record.as_ref().map(|record| {
             Notice::new(Tone::Info, "This is a historical view.")
-                .more(format!("It shows the state at {}, after record {record}.", self.shown()))
+                .more(format!("It shows the state at {}, after record {record}.", self.data_time()))
                 .link("Back to now", self.here().with("at", ""))
         });
         stale.into_iter().chain(past).chain(forms::done(self))

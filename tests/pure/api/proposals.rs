@@ -8,7 +8,7 @@ use hyper::{HeaderMap, Method};
 use quartermaster::api::Call;
 use quartermaster::api::native::routes::ROUTES;
 use quartermaster::api::request::{Body, Head, Raw};
-use quartermaster::api::router::Names;
+use quartermaster::api::router::PathParams;
 use quartermaster::auth::{Caller, Credentials};
 use quartermaster::domain::account::user::{Actor, Credential};
 use quartermaster::domain::command::Command;
@@ -46,7 +46,7 @@ fn stale_call(cluster: &Cluster) -> Call {
         cx: cluster.context.clone(),
         head: Arc::new(head),
         route: &ROUTES[0],
-        names: Names::new(),
+        path_params: PathParams::new(),
         body: Body::empty(),
         caller: Some(Caller { actor: admin(0), rights: Set::new(), slave: None, closing: false }),
         credentials: Some(Credentials::Password { user: "admin".into(), password: PASSWORD.into() }),

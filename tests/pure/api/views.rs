@@ -8,7 +8,7 @@ use hyper::{HeaderMap, Method};
 use quartermaster::api::Call;
 use quartermaster::api::native::routes::ROUTES;
 use quartermaster::api::request::{Body, Head, Raw};
-use quartermaster::api::router::Names;
+use quartermaster::api::router::PathParams;
 use quartermaster::auth::Credentials;
 use quartermaster::domain::command::Command;
 use quartermaster::domain::license::BuiltinGrant;
@@ -32,7 +32,7 @@ async fn a_write_releases_its_view() {
         cx,
         head: Arc::new(head),
         route: &ROUTES[0],
-        names: Names::new(),
+        path_params: PathParams::new(),
         body: Body::from(Bytes::new()),
         caller: Some(caller),
         credentials: None,

@@ -12,7 +12,7 @@ use super::response::Response;
 use super::submit::needs_upgrade;
 
 /// Maximum number of tags in `If-Match`.
-const TAGS: usize = 16;
+const MAX_TAGS: usize = 16;
 
 /// Returns an object's quoted entity tag, or `None` before rules 7.
 pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
@@ -56,7 +56,7 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
         (["*"], []) => Ok(Some(Condition::Exists)),
         (tags, []) => {
             let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();
-            let texts = texts.filter(|texts| texts.len() <= TAGS);
+            let texts = texts.filter(|texts| texts.len() <= MAX_TAGS);
             let texts = texts.ok_or_else(|| bad("If-Match", "expected * or an ETag value, including its quotes"))?;
             // A tag that is not one of ours is valid syntax, but never matches.
             Ok(Some(Condition::OneOf(texts.into_iter().filter_map(from_hex).collect())))

@@ -130,13 +130,13 @@ fn surely_not_done(error: &ApiError) -> bool {
 /// Finishes an error response in any dialect. A 5xx is logged and gets a header that tells the client whether it is
 /// safe to retry a write.
 #[must_use]
-pub fn complete_reply(head: &Head, error: &ApiError, response: Response) -> Response {
+pub fn finish_error_response(head: &Head, error: &ApiError, response: Response) -> Response {
     if !response.status.is_server_error() {
         return response;
     }
     let status = response.status.as_u16();
-    let request = head.shown_id();
-    let path = head.shown_path();
+    let request = head.id_text();
+    let path = head.display_path();
     tracing::error!(request, %path, status, ?error, "request failed");
     response.with("quartermaster-write", if surely_not_done(error) { "not-done" } else { "unknown" })
 }

@@ -55,7 +55,7 @@ impl Call {
         let result = match self.read_license(text).await {
             Ok(license) => {
                 let id = license.id;
-                self.submit(Command::InstallLicense(Box::new(license)), body).await.map(|answer| (answer, id))
+                self.submit(Command::InstallLicense(Box::new(license)), body).await.map(|reply| (reply, id))
             }
             Err(error) => Err(error),
         };

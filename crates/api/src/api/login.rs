@@ -73,8 +73,8 @@ pub async fn make_token(
         let (user, label) = (request.user.clone(), request.label.clone());
         Command::User(UserCommand::CreateToken { user, hash, kind: request.kind, label, ttl_ms: request.ttl_ms })
     };
-    let answer = submit(cx, head, &actor, key.as_ref(), &command(hash)).await?;
-    let made = made_token(&answer).filter(|made| made.hash == hash);
+    let reply = submit(cx, head, &actor, key.as_ref(), &command(hash)).await?;
+    let made = made_token(&reply).filter(|made| made.hash == hash);
     // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
     let made =
@@ -82,7 +82,7 @@ pub async fn make_token(
     Ok((token, made))
 }
 
-fn made_token(answer: &Reply) -> Option<Token> {
-    let Outcome::Done(events) = &answer.outcome else { return None };
+fn made_token(reply: &Reply) -> Option<Token> {
+    let Outcome::Done(events) = &reply.outcome else { return None };
     events.iter().find_map(|event| if let Event::TokenPut { token } = event { Some(token.clone()) } else { None })
 }

@@ -45,7 +45,7 @@ use quartermaster_replica::{Replica, View};
 use request::{Body, Head, Request};
 use request_metrics::RequestMetrics;
 use response::Response;
-use router::{Handler, Names, Route, Router, Template};
+use router::{Handler, PathParams, Route, Router, Template};
 pub use submit::{MAX_IDEMPOTENCY_KEY_BYTES, Preview, idempotency_key, submit};
 
 use crate::auth::{Access, AuthError, Caller, Credentials};
@@ -95,7 +95,7 @@ pub struct Context {
     /// Signs proofs, reports and backups. `None` if this node has no cluster certificate.
     pub signer: Option<CurrentSigner>,
     /// Serializes requests that scan all audit records, because each scan is expensive.
-    pub audit_turn: Arc<tokio::sync::Mutex<()>>,
+    pub audit_scan_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Context {
@@ -111,7 +111,7 @@ impl Context {
             license_folder: None,
             offload: None,
             signer: None,
-            audit_turn: Arc::default(),
+            audit_scan_lock: Arc::default(),
         }
     }
 
@@ -157,7 +157,7 @@ pub struct Call {
     pub head: Arc<Head>,
     pub route: &'static Route,
     /// The values of the route's path parameters.
-    pub names: Names,
+    pub path_params: PathParams,
     /// The unread request body.
     pub body: Body,
     /// The caller; `None` for public endpoints only.
@@ -210,7 +210,7 @@ pub trait Dialect: 'static {
         false
     }
     /// Calls the route's handler. A dialect overrides this to add steps that all its routes share.
-    fn answer(call: &mut Call) -> impl Future<Output = router::Result> + Send {
+    fn respond(call: &mut Call) -> impl Future<Output = router::Result> + Send {
         call.handle()
     }
     /// Converts an error to a response in this dialect's format.
@@ -329,15 +329,15 @@ impl Call {
     /// The handler's error.
     pub async fn handle(&mut self) -> router::Result {
         match self.route.handler {
-            Handler::Now(handler) => handler(self),
-            Handler::Later(handler) => handler(self).await,
+            Handler::Sync(handler) => handler(self),
+            Handler::Async(handler) => handler(self).await,
         }
     }
 
     /// Returns the path parameter at this zero-based position.
     #[must_use]
-    pub fn name(&self, nth: usize) -> &str {
-        self.names.get(nth).map_or("", String::as_str)
+    pub fn path_param(&self, nth: usize) -> &str {
+        self.path_params.get(nth).map_or("", String::as_str)
     }
 
     /// Parses the first path parameter as a number.
@@ -345,7 +345,7 @@ impl Call {
     /// # Errors
     /// When it is not a number, which is reported as an unknown path.
     pub fn number(&self) -> Result<u64, ApiError> {
-        self.name(0).parse().map_err(|_no_number| BadRequest::UnknownPath.into())
+        self.path_param(0).parse().map_err(|_no_number| BadRequest::UnknownPath.into())
     }
 
     /// Returns the state that the caller was authenticated against.
@@ -369,7 +369,7 @@ impl Call {
 
 /// Truncates client input before it is quoted in a message.
 #[must_use]
-pub fn shown(text: &str) -> String {
+pub fn truncate(text: &str) -> String {
     if text.chars().count() <= MAX_NAME_CHARS {
         text.to_owned()
     } else {

@@ -16,26 +16,26 @@ use super::response::{BodyStream, Content, Response};
 const CHUNKS_AHEAD: usize = 1;
 
 /// Maximum number of medium-sized requests on the replica's thread. If all are ready at once, they take about 20 ms.
-const MEDIUM_REQUESTS: usize = 64;
+const MAX_MEDIUM_REQUESTS: usize = 64;
 
 /// A handle to the runtime for slow requests.
 #[derive(Debug, Clone)]
 pub struct Offload {
     runtime: Handle,
-    room_here: Arc<Semaphore>,
+    inline_permits: Arc<Semaphore>,
 }
 
 impl Offload {
     /// Creates a handle that spawns work on `runtime`.
     #[must_use]
     pub fn new(runtime: Handle) -> Offload {
-        Offload { runtime, room_here: Arc::new(Semaphore::new(MEDIUM_REQUESTS)) }
+        Offload { runtime, inline_permits: Arc::new(Semaphore::new(MAX_MEDIUM_REQUESTS)) }
     }
 
     /// Tries to acquire a permit to run a medium-sized request on the current thread.
     #[must_use]
-    pub fn room_here(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.room_here).try_acquire_owned().ok()
+    pub fn try_run_inline(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.inline_permits).try_acquire_owned().ok()
     }
 
     /// Spawns `work` immediately. Dropping the returned future cancels it, and a panic in it is propagated to the caller.
@@ -113,10 +113,11 @@ mod tests {
     fn the_number_of_medium_requests_on_the_request_thread_is_limited() {
         let runtime = runtime();
         let offload = Offload::new(runtime.handle().clone());
-        let mut here: Vec<_> = std::iter::from_fn(|| offload.clone().room_here()).take(MEDIUM_REQUESTS + 1).collect();
-        assert_eq!(here.len(), MEDIUM_REQUESTS);
+        let mut here: Vec<_> =
+            std::iter::from_fn(|| offload.clone().try_run_inline()).take(MAX_MEDIUM_REQUESTS + 1).collect();
+        assert_eq!(here.len(), MAX_MEDIUM_REQUESTS);
         here.pop();
-        assert!(offload.room_here().is_some());
+        assert!(offload.try_run_inline().is_some());
     }
 
     #[test]

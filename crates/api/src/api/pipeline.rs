@@ -16,16 +16,16 @@ use super::error::{ApiError, BadRequest};
 use super::offload::Offload;
 use super::request::{Body, Head, Request};
 use super::response::Response;
-use super::router::{Names, Route};
+use super::router::{PathParams, Route};
 use super::{Call, Context, Dialect, Needs, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials};
 
 /// Maximum body size (about 20 reports) of a request that always runs on the thread that received it. That thread may
 /// also run the replica, and a few batches of 1,000 reports could delay heartbeats long enough to cause an election.
-const QUICK_BYTES: u64 = 4 << 10;
+const MAX_QUICK_BYTES: u64 = 4 << 10;
 /// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
 /// reports, or 0.3 ms of work.
-const MEDIUM_BYTES: u64 = 32 << 10;
+const MAX_MEDIUM_BYTES: u64 = 32 << 10;
 
 /// The response header with the request id.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("quartermaster-request-id");
@@ -35,13 +35,13 @@ const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
 const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
 
 /// Returns the route of a request and its path parameters.
-fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, Names), BadRequest> {
+fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequest> {
     let path = D::path(head)?;
-    let (template, names) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
+    let (template, path_params) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
     let same = template.route(head.method.as_str());
     let route = same.or_else(|| template.route("GET").filter(|_| D::HEAD_IS_GET && head.method == Method::HEAD));
     if let Some(route) = route {
-        return Ok((route, names));
+        return Ok((route, path_params));
     }
     let allow = D::allow(template);
     match D::OPTIONS {
@@ -57,7 +57,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
     let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find::<D>(&head)?));
     let counters = Arc::clone(&cx);
     let (path, result, mut rest) = match found {
-        Ok((route, names)) => {
+        Ok((route, path_params)) => {
             let is_slow = D::is_long(&head);
             let is_long = is_slow || route.is_long;
             let is_quick = !is_slow && route.is_quick;
@@ -65,7 +65,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
             let write = head.method != Method::GET && head.method != Method::HEAD;
             let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
             // The future is large. Boxing it avoids copying it into each of the enclosing futures.
-            let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, names), body));
+            let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, path_params), body));
             let outcome = match &offload {
                 // Quick handlers enforce the deadline themselves, which saves a timer for each usage report.
                 None if is_quick => Ok(handling.await),
@@ -126,10 +126,10 @@ fn choose_runtime(
     is_quick: bool,
 ) -> (Option<Offload>, Option<OwnedSemaphorePermit>) {
     let Some(offload) = &cx.offload else { return (None, None) };
-    if is_quick && body.is_short(head, QUICK_BYTES) {
+    if is_quick && body.is_short(head, MAX_QUICK_BYTES) {
         return (None, None);
     }
-    let permit = if is_quick && body.is_short(head, MEDIUM_BYTES) { offload.room_here() } else { None };
+    let permit = if is_quick && body.is_short(head, MAX_MEDIUM_BYTES) { offload.try_run_inline() } else { None };
     (permit.is_none().then(|| offload.clone()), permit)
 }
 
@@ -156,7 +156,7 @@ pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
 async fn authenticate_and_handle<D: Dialect>(
     cx: Arc<Context>,
     head: Arc<Head>,
-    (route, names): (&'static Route, Names),
+    (route, path_params): (&'static Route, PathParams),
     body: Body,
 ) -> (Result<Response, ApiError>, Body) {
     let known = match route.needs {
@@ -181,8 +181,8 @@ async fn authenticate_and_handle<D: Dialect>(
             }
             let (known, credentials) = known.unzip();
             let (caller, view) = known.unzip();
-            let mut call = Call { cx, head, route, names, body, caller, credentials, view };
-            let result = D::answer(&mut call).await;
+            let mut call = Call { cx, head, route, path_params, body, caller, credentials, view };
+            let result = D::respond(&mut call).await;
             (result, call.body)
         }
         Err(error) => (Err(error), body),

@@ -21,13 +21,13 @@ use super::submit::Preview;
 use crate::auth::Credentials;
 
 /// Maximum number of bytes that [`Body::drain`] discards.
-const DRAIN_BYTES: usize = 4 << 20;
+const MAX_DRAIN_BYTES: usize = 4 << 20;
 /// Maximum time that [`Body::drain`] takes.
-const DRAIN_TIME: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The conventional request id header, as set by proxies.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Maximum length of a client's request id. A longer id is replaced with a generated one.
-const REQUEST_ID_CHARS: usize = 100;
+const MAX_REQUEST_ID_CHARS: usize = 100;
 
 /// A request without its body.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ pub struct Head {
     pub id: HeaderValue,
     pub deadline: Instant,
     /// The sequence number of the request's journal record, once it has one.
-    pub record: AnsweredBy,
+    pub record: RecordSeq,
     /// True if a write should be decided but not applied.
     pub dry_run: bool,
     /// The states before and after a dry run, once it has been decided.
@@ -57,15 +57,15 @@ pub struct Head {
 
 /// The sequence number of a request's journal record, or 0 until there is one. It is atomic because the head is shared.
 #[derive(Debug, Default)]
-pub struct AnsweredBy(AtomicU64);
+pub struct RecordSeq(AtomicU64);
 
-impl Clone for AnsweredBy {
-    fn clone(&self) -> AnsweredBy {
-        AnsweredBy(self.0.load(Ordering::Relaxed).into())
+impl Clone for RecordSeq {
+    fn clone(&self) -> RecordSeq {
+        RecordSeq(self.0.load(Ordering::Relaxed).into())
     }
 }
 
-impl AnsweredBy {
+impl RecordSeq {
     /// Sets the sequence number.
     pub fn set(&self, seq: u64) {
         self.0.store(seq, Ordering::Relaxed);
@@ -112,7 +112,9 @@ impl Head {
         let id = headers
             .get(X_REQUEST_ID)
             .or_else(|| headers.get(REQUEST_ID))
-            .filter(|id| (1..=REQUEST_ID_CHARS).contains(&id.len()) && id.as_bytes().iter().all(u8::is_ascii_graphic))
+            .filter(|id| {
+                (1..=MAX_REQUEST_ID_CHARS).contains(&id.len()) && id.as_bytes().iter().all(u8::is_ascii_graphic)
+            })
             .map_or_else(new_id, HeaderValue::clone);
         let segments = split_path(&path, false);
         let pairs = split_query(&query);
@@ -128,7 +130,7 @@ impl Head {
             peer,
             id,
             deadline,
-            record: AnsweredBy::default(),
+            record: RecordSeq::default(),
             dry_run: false,
             preview: OnceLock::new(),
         };
@@ -142,8 +144,8 @@ impl Head {
     }
 
     /// Shortens the deadline to at most this long from now.
-    pub fn within(&mut self, most: Duration) {
-        self.deadline = self.deadline.min(Instant::now() + most);
+    pub fn within(&mut self, max: Duration) {
+        self.deadline = self.deadline.min(Instant::now() + max);
     }
 
     /// Returns the first value of a query parameter.
@@ -184,22 +186,22 @@ impl Head {
 
     /// Returns the request id as text.
     #[must_use]
-    pub fn shown_id(&self) -> &str {
+    pub fn id_text(&self) -> &str {
         self.id.to_str().unwrap_or_default()
     }
 
     /// Returns the path for messages and logs. The query is omitted because it may contain secrets.
     #[must_use]
-    pub fn shown_path(&self) -> String {
+    pub fn display_path(&self) -> String {
         format!("/{}", self.path.join("/"))
     }
 }
 
 /// Splits a path on `/` and decodes each segment. Trailing and repeated slashes are ignored, since no name is empty.
-fn split_path(path: &str, plus_is_blank: bool) -> Option<Vec<String>> {
+fn split_path(path: &str, plus_is_space: bool) -> Option<Vec<String>> {
     path.split('/')
         .filter(|segment| !segment.is_empty())
-        .map(|segment| percent_decode(segment, plus_is_blank))
+        .map(|segment| percent_decode(segment, plus_is_space))
         .collect()
 }
 
@@ -217,11 +219,11 @@ pub fn split_query(query: &str) -> Option<Vec<(String, String)>> {
 }
 
 /// Decodes percent-encoding. A `%` that is not followed by two hex digits is kept as is.
-fn percent_decode(text: &str, plus_is_blank: bool) -> Option<String> {
+fn percent_decode(text: &str, plus_is_space: bool) -> Option<String> {
     if memchr2(b'%', b'+', text.as_bytes()).is_none() {
         return Some(text.to_owned());
     }
-    let text = if plus_is_blank { &text.replace('+', " ") } else { text };
+    let text = if plus_is_space { &text.replace('+', " ") } else { text };
     percent_encoding::percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
@@ -267,9 +269,9 @@ impl Body {
 
     /// Returns true if the body is empty or its `Content-Length` is within the limit.
     #[must_use]
-    pub fn is_short(&self, head: &Head, most: u64) -> bool {
+    pub fn is_short(&self, head: &Head, max: u64) -> bool {
         let content_length = || head.header(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok());
-        self.0.is_none() || content_length().is_some_and(|length| length <= most)
+        self.0.is_none() || content_length().is_some_and(|length| length <= max)
     }
 
     /// Sets a new deadline. Streaming handlers call this before each chunk.
@@ -319,15 +321,16 @@ impl Body {
 
     /// Like [`Body::read`], but returns the raw bytes without checking or converting their encoding.
     pub(super) async fn read_as_sent(&mut self, limit: usize) -> Result<Bytes, BadRequest> {
-        let fits = |bytes: usize| if bytes > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(()) };
+        let check_size =
+            |bytes: usize| if bytes > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(()) };
         let Some(first) = self.next().await? else { return Ok(Bytes::new()) };
-        fits(first.len())?;
+        check_size(first.len())?;
         // Most bodies are a single chunk, which is returned without copying.
         let Some(second) = self.next().await? else { return Ok(first) };
         let mut whole = BytesMut::from(first);
         let mut next = Some(second);
         while let Some(chunk) = next {
-            fits(whole.len() + chunk.len())?;
+            check_size(whole.len() + chunk.len())?;
             whole.extend_from_slice(&chunk);
             next = self.next().await?;
         }
@@ -337,11 +340,11 @@ impl Body {
     /// Discards the rest of the body, within limits, so that a client that is still sending receives the response
     /// instead of a connection reset.
     pub async fn drain(&mut self) {
-        self.set_deadline(Instant::now() + DRAIN_TIME);
+        self.set_deadline(Instant::now() + DRAIN_TIMEOUT);
         let mut drained = 0;
         while let Ok(Some(chunk)) = self.next().await {
             drained += chunk.len();
-            if drained > DRAIN_BYTES {
+            if drained > MAX_DRAIN_BYTES {
                 return;
             }
         }

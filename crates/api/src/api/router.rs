@@ -20,15 +20,15 @@ pub type Result<T = Response> = std::result::Result<T, ApiError>;
 /// The future of an asynchronous handler.
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Result> + Send + 'a>>;
 /// The values of a route's path parameters. No route has more than two, so the list does not allocate.
-pub type Names = SmallVec<[String; 2]>;
+pub type PathParams = SmallVec<[String; 2]>;
 
 /// A function that handles a request.
 #[derive(Clone, Copy)]
 pub enum Handler {
     /// Responds from the state that the caller was authenticated against, without waiting.
-    Now(fn(&Call) -> Result),
+    Sync(fn(&Call) -> Result),
     /// May wait for the request body, the log or another node.
-    Later(for<'a> fn(&'a mut Call) -> Pending<'a>),
+    Async(for<'a> fn(&'a mut Call) -> Pending<'a>),
 }
 
 impl fmt::Debug for Handler {
@@ -186,23 +186,28 @@ impl Route {
 }
 
 /// Creates a route with a synchronous handler.
-pub(super) const fn now(method: &'static str, path: &'static str, needs: Needs, handler: fn(&Call) -> Result) -> Route {
-    Route::new(method, path, needs, Handler::Now(handler))
+pub(super) const fn sync_route(
+    method: &'static str,
+    path: &'static str,
+    needs: Needs,
+    handler: fn(&Call) -> Result,
+) -> Route {
+    Route::new(method, path, needs, Handler::Sync(handler))
 }
 
 /// Creates a route with an asynchronous handler, such as `|call| Box::pin(pool::create(call))`.
-pub(super) const fn later(
+pub(super) const fn async_route(
     method: &'static str,
     path: &'static str,
     needs: Needs,
     handler: for<'a> fn(&'a mut Call) -> Pending<'a>,
 ) -> Route {
-    Route::new(method, path, needs, Handler::Later(handler))
+    Route::new(method, path, needs, Handler::Async(handler))
 }
 
 /// Creates a dialect's OPTIONS route. The pipeline passes the `Allow` header as its only path parameter.
 pub(super) const fn options(handler: fn(&Call) -> Result) -> Route {
-    now("OPTIONS", "options", Needs::Authenticated, handler)
+    sync_route("OPTIONS", "options", Needs::Authenticated, handler)
         .operation("options", "List the methods that the path supports")
 }
 
@@ -224,26 +229,26 @@ impl Template {
         self.routes.iter().map(|route| route.method)
     }
 
-    fn variables(&self) -> usize {
-        self.segments.iter().filter(|segment| is_variable(segment)).count()
+    fn param_count(&self) -> usize {
+        self.segments.iter().filter(|segment| is_param(segment)).count()
     }
 
     /// Returns the values of the path parameters, or `None` if the path does not match.
-    fn names(&self, path: &[String]) -> Option<Names> {
-        let fits = self.segments.len() == path.len()
-            && self.segments.iter().zip(path).all(|(expected, segment)| is_variable(expected) || expected == segment);
-        fits.then(|| {
+    fn path_params(&self, path: &[String]) -> Option<PathParams> {
+        let matches = self.segments.len() == path.len()
+            && self.segments.iter().zip(path).all(|(expected, segment)| is_param(expected) || expected == segment);
+        matches.then(|| {
             self.segments
                 .iter()
                 .zip(path)
-                .filter(|(expected, _)| is_variable(expected))
-                .map(|(_, name)| name.clone())
+                .filter(|(expected, _)| is_param(expected))
+                .map(|(_, value)| value.clone())
                 .collect()
         })
     }
 }
 
-fn is_variable(segment: &str) -> bool {
+fn is_param(segment: &str) -> bool {
     segment.starts_with('{')
 }
 
@@ -260,11 +265,7 @@ impl Router {
         let mut templates: BTreeMap<&'static str, Vec<Template>> = BTreeMap::new();
         for route in routes {
             let segments: Vec<&str> = route.path.split('/').filter(|part| !part.is_empty()).collect();
-            debug_assert!(
-                !segments.get(shared).is_some_and(|first| is_variable(first)),
-                "{} is never found",
-                route.path
-            );
+            debug_assert!(!segments.get(shared).is_some_and(|first| is_param(first)), "{} is never found", route.path);
             let group = templates.entry(segments.get(shared).copied().unwrap_or_default()).or_default();
             match group.iter_mut().find(|template| template.segments == segments) {
                 Some(template) => template.routes.push(route),
@@ -272,7 +273,7 @@ impl Router {
             }
         }
         // Literal segments win over parameters: `/journal/digest` is not a record named "digest".
-        templates.values_mut().for_each(|group| group.sort_by_key(Template::variables));
+        templates.values_mut().for_each(|group| group.sort_by_key(Template::param_count));
         Router { templates, shared }
     }
 
@@ -284,15 +285,15 @@ impl Router {
     /// Returns the template that matches a path, with its path parameters. If several match, the first one that supports
     /// the method wins, so a user can be named `login` although a literal `login` path exists for PUT.
     #[must_use]
-    pub fn find(&self, path: &[String], method: &str) -> Option<(&Template, Names)> {
+    pub fn find(&self, path: &[String], method: &str) -> Option<(&Template, PathParams)> {
         let group = self.templates.get(path.get(self.shared).map_or("", String::as_str))?;
         let mut other = None;
         for template in group {
-            let Some(names) = template.names(path) else { continue };
+            let Some(path_params) = template.path_params(path) else { continue };
             if template.route(method).is_some() {
-                return Some((template, names));
+                return Some((template, path_params));
             }
-            other = other.or(Some((template, names)));
+            other = other.or(Some((template, path_params)));
         }
         other
     }

@@ -36,7 +36,7 @@ fn origin(head: &Head) -> Result<Origin, BadRequest> {
     }
     let client = head.header(USER_AGENT).unwrap_or_default();
     Ok(Origin {
-        request: head.shown_id().into(),
+        request: head.id_text().into(),
         address: client_address(RULES_6, head.peer),
         client: client.chars().take(MAX_NAME_CHARS).collect::<String>().into(),
         reason: reason.into(),
@@ -90,9 +90,9 @@ impl Call {
         if rules < RULES_6 && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
             return Err(needs_upgrade("giving a reason").into());
         }
-        let answer = self.propose(origin.as_ref(), &command, key.as_ref());
+        let reply = self.propose(origin.as_ref(), &command, key.as_ref());
         drop(command);
-        self.check_answer(answer.await?, key.as_ref()).await
+        self.check_reply(reply.await?, key.as_ref()).await
     }
 
     /// Proposes the command before the returned future is polled. The caller can then drop the command while it is
@@ -106,14 +106,14 @@ impl Call {
         self.cx.replica.submit_from(origin, &self.caller().actor, key, command, self.head.deadline)
     }
 
-    async fn check_answer(&self, answer: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
-        self.head.record.set(answer.seq);
-        match (&answer.outcome, &self.credentials) {
+    async fn check_reply(&self, reply: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
+        self.head.record.set(reply.seq);
+        match (&reply.outcome, &self.credentials) {
             // This case is rare, and without the box it would enlarge the future of every write.
             (Outcome::Refused(Refusal::CredentialStale), Some(credentials)) => {
-                Box::pin(self.submit_again(credentials, key, answer)).await
+                Box::pin(self.submit_again(credentials, key, reply)).await
             }
-            _ => check_outcome(answer),
+            _ => check_outcome(reply),
         }
     }
 
@@ -150,9 +150,9 @@ pub async fn submit(
         return preview(cx, head, actor, command.clone()).await;
     }
     let origin = origin(head)?;
-    let answer = cx.replica.submit_from(Some(&origin), actor, key, command, head.deadline).await?;
-    head.record.set(answer.seq);
-    check_outcome(answer)
+    let reply = cx.replica.submit_from(Some(&origin), actor, key, command, head.deadline).await?;
+    head.record.set(reply.seq);
+    check_outcome(reply)
 }
 
 /// The states before and after the command of a dry run.
@@ -167,15 +167,15 @@ pub struct Preview {
 /// Decides a command against the latest state without proposing it.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
     let before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-    let answer = check_outcome(before.preview(actor, command))?;
-    let starts = outlook::later_start(&before.state, &answer.view.state);
-    head.preview.get_or_init(|| Box::new(Preview { before, after: answer.view.clone(), starts }));
-    Ok(answer)
+    let reply = check_outcome(before.preview(actor, command))?;
+    let starts = outlook::later_start(&before.state, &reply.view.state);
+    head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));
+    Ok(reply)
 }
 
-fn check_outcome(answer: Reply) -> Result<Reply, ApiError> {
-    match &answer.outcome {
-        Outcome::Done(_) | Outcome::Counted(_) => Ok(answer),
+fn check_outcome(reply: Reply) -> Result<Reply, ApiError> {
+    match &reply.outcome {
+        Outcome::Done(_) | Outcome::Counted(_) => Ok(reply),
         Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
         Outcome::Repeated { seq } => {
             Err(Unavailable::NotServing(format!("cannot read record {seq}, which has the result of this request"))

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of lines per [`WINDOW`]. This is far above normal typos, and limits the log to 60 MB a day.
-const LINES: u32 = 100;
+const MAX_LINES: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Maximum length of a logged user name.
-const USER_CHARS: usize = quartermaster_core::domain::name::MAX_NAME_CHARS;
+const MAX_USER_CHARS: usize = quartermaster_core::domain::name::MAX_NAME_CHARS;
 
 /// Logs failed logins.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl FailureLog {
             tracing::warn!(left_out, "suppressed log lines for failed logins");
         }
         if own {
-            let user: String = user.chars().take(USER_CHARS).collect();
+            let user: String = user.chars().take(MAX_USER_CHARS).collect();
             tracing::warn!(user, %address, "login failed: unknown user, wrong password or disabled account");
         }
     }
@@ -48,8 +48,8 @@ impl FailureLog {
         let ended = window.take_if(|window| now.saturating_duration_since(window.begun) >= WINDOW);
         let window = window.get_or_insert(Window { begun: now, failures: 0 });
         window.failures = window.failures.saturating_add(1);
-        let left_out = ended.map_or(0, |ended| ended.failures.saturating_sub(LINES));
-        Lines { own: window.failures <= LINES, left_out }
+        let left_out = ended.map_or(0, |ended| ended.failures.saturating_sub(MAX_LINES));
+        Lines { own: window.failures <= MAX_LINES, left_out }
     }
 }
 
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn a_hundred_failures_a_minute_are_logged_and_the_others_counted() {
         let (log, now) = (FailureLog::default(), Instant::now());
-        for _ in 0..LINES {
+        for _ in 0..MAX_LINES {
             assert_eq!(log.count(now), Lines { own: true, left_out: 0 });
         }
         for _ in 0..7 {

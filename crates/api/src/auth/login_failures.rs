@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of (user, address) pairs. The oldest are evicted first.
-const PAIRS: usize = 10_000;
+const MAX_PAIRS: usize = 10_000;
 
 /// Recent failed logins.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Failures {
     pub fn count(&self, user: &str, address: &str, window: Duration, unlocked: Option<u64>) -> u32 {
         let now = Instant::now();
         let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
-        if pairs.len() >= PAIRS {
+        if pairs.len() >= MAX_PAIRS {
             make_room(&mut pairs, now);
         }
         let pair = (user.chars().take(200).collect(), address.to_owned());
@@ -65,12 +65,12 @@ impl Failures {
 /// Drops the pairs that have expired. If that is not enough, drops the half that expires first.
 fn make_room(pairs: &mut HashMap<(String, String), Failed>, now: Instant) {
     pairs.retain(|_, failed| failed.until > now);
-    if pairs.len() >= PAIRS {
+    if pairs.len() >= MAX_PAIRS {
         let mut ends: Vec<Instant> = pairs.values().map(|failed| failed.until).collect();
         let middle = ends.len() / 2;
         let (_, cut, _) = ends.select_nth_unstable(middle);
         let cut = *cut;
-        let mut spare = PAIRS / 2;
+        let mut spare = MAX_PAIRS / 2;
         pairs.retain(|_, failed| {
             let stays = failed.until > cut || spare == 0;
             spare -= usize::from(!stays);
@@ -110,9 +110,9 @@ mod tests {
     #[test]
     fn the_memory_is_bounded() {
         let failures = Failures::default();
-        for user in 0..2 * PAIRS {
+        for user in 0..2 * MAX_PAIRS {
             failures.count(&user.to_string(), "::1", HOUR, None);
         }
-        assert!(failures.pairs.lock().expect("nobody panicked").len() <= PAIRS);
+        assert!(failures.pairs.lock().expect("nobody panicked").len() <= MAX_PAIRS);
     }
 }

@@ -31,7 +31,7 @@ use quartermaster_replica::{Replica, Unavailable};
 use tokio::time::Instant;
 
 /// Timeout for replicating a lockout. Until it is replicated, only this node enforces it.
-const LOCK_OUT_DEADLINE: Duration = Duration::from_secs(2);
+const LOCK_OUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why authentication or authorization failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -301,7 +301,7 @@ impl Access {
         tracing::warn!(user, address, for_ms, "too many failed logins; locking the user out from this address");
         let command = UserCommand::LockOut { user: user.into(), address: address.into(), for_ms };
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        let deadline = Instant::now() + LOCK_OUT_DEADLINE;
+        let deadline = Instant::now() + LOCK_OUT_TIMEOUT;
         if let Err(error) = self.replica.submit(&actor, None, &Command::User(command), deadline).await {
             tracing::warn!(%error, "cannot replicate a lockout; only this node enforces it");
         }

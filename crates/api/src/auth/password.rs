@@ -19,12 +19,12 @@ pub const MIN_PASSWORD_BYTES: usize = 8;
 /// Maximum password length in bytes, which bounds the cost of hashing.
 pub const MAX_PASSWORD_BYTES: usize = 1024;
 /// Number of hashing threads. Each hash uses one core and 19 MiB.
-const RUNNING: usize = 2;
+const HASH_THREADS: usize = 2;
 /// Maximum number of queued hashes; further requests fail as busy. This is a quarter of the connection limit per
 /// address. At 25 ms per hash on two threads, the last one waits 3 s, well within the request deadline.
-const WAITING: usize = 256;
+const MAX_QUEUED: usize = 256;
 /// Maximum wait for a hash on an overloaded machine. It equals the request timeout.
-const MOST_WAIT: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(30);
 /// The nice value of the hashing threads. First logins must not slow down requests with a token or a recently verified
 /// password.
 const NICE: i32 = 10;
@@ -81,9 +81,9 @@ pub(super) struct Hasher {
 
 impl Default for Hasher {
     fn default() -> Hasher {
-        let (queue, jobs) = sync_channel(WAITING);
+        let (queue, jobs) = sync_channel(MAX_QUEUED);
         let jobs = Arc::new(Mutex::new(jobs));
-        for number in 1..=RUNNING {
+        for number in 1..=HASH_THREADS {
             let jobs = jobs.clone();
             let thread = std::thread::Builder::new().name(format!("passwords-{number}"));
             if let Err(error) = thread.spawn(move || run_jobs(&jobs)) {
@@ -121,7 +121,7 @@ impl Hasher {
             }
         });
         self.queue.try_send(job).map_err(|_full| AuthError::Busy)?;
-        let done = timeout(MOST_WAIT, result).await.map_err(|_elapsed| AuthError::Busy)?;
+        let done = timeout(MAX_WAIT, result).await.map_err(|_elapsed| AuthError::Busy)?;
         done.map_err(|_stopping| AuthError::Busy)
     }
 
@@ -171,7 +171,7 @@ mod tests {
             let gate = gate.clone();
             Box::pin(hasher.run(move || gate.lock().expect("nobody panics").recv().is_err()))
         };
-        let jobs = RUNNING + WAITING;
+        let jobs = HASH_THREADS + MAX_QUEUED;
         let mut waiting: Vec<_> = (0..jobs).map(|_| blocked()).collect();
         // Poll each one once, so that it enters the queue. None can end before the gate opens.
         let mut queued = 0;

@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 use super::AuthError;
 
 /// Maximum number of entries in each of the two generations.
-const GENERATION: usize = 8_192;
+const MAX_GENERATION_SIZE: usize = 8_192;
 
 /// An HMAC of the user name, the stored password hash and the submitted password.
 pub(super) type CacheKey = [u8; 32];
@@ -109,7 +109,7 @@ impl Drop for SharedCheck<'_> {
 
 impl Generations {
     fn insert(&mut self, key: CacheKey) {
-        if self.young.len() >= GENERATION {
+        if self.young.len() >= MAX_GENERATION_SIZE {
             self.old = std::mem::take(&mut self.young);
         }
         self.young.insert(key);
@@ -137,11 +137,11 @@ mod tests {
     #[test]
     fn the_memory_is_bounded() {
         let cache = PasswordCache::default();
-        for version in 0..3 * GENERATION {
+        for version in 0..3 * MAX_GENERATION_SIZE {
             cache.insert(key_of(&cache, "ann", &version.to_string(), "correct horse"));
         }
         let seen = cache.seen.lock().expect("nobody panicked");
-        assert!(seen.young.len() + seen.old.len() <= 2 * GENERATION);
+        assert!(seen.young.len() + seen.old.len() <= 2 * MAX_GENERATION_SIZE);
     }
 
     #[tokio::test]

@@ -20,7 +20,7 @@ use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signa
 /// Size of the read buffer.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of `backup.json` and of `signature.json`. Each is normally about a kilobyte.
-const TEXT_BYTES: u64 = 1 << 20;
+const MAX_TEXT_BYTES: u64 = 1 << 20;
 
 /// Why a backup could not be verified.
 #[derive(Debug, thiserror::Error)]
@@ -79,7 +79,7 @@ fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupE
         Err(error @ BackupError::Read(_)) => return Err(error),
         Ok(_) | Err(_) => return Err(changed("the file is not a backup; if it is compressed, decompress it first")),
     };
-    let (text, mut listing) = (archive.whole(TEXT_BYTES)?, Listing::new());
+    let (text, mut listing) = (archive.whole(MAX_TEXT_BYTES)?, Listing::new());
     let head = parse_head(&text)?;
     archive.compare(&entry, header(HEAD, entry.bytes, head.made));
     listing.add(HEAD, entry.bytes, &sha256(&[&text]));
@@ -127,7 +127,7 @@ pub fn unpack(
     if entry.name != SIGNATURE {
         return Err(foreign(&entry.name));
     }
-    let text = archive.whole(TEXT_BYTES)?;
+    let text = archive.whole(MAX_TEXT_BYTES)?;
     let signature: Signature = json(&text)?;
     let signer = verify(authority, &signature, &signed, head.made)?;
     Ok(Contents { head, signer, is_exact: archive.finish()? && text == pretty(&signature)? })

@@ -13,7 +13,7 @@ const DAY_MS: u64 = 86_400_000;
 /// Certificates are listed this many days before they expire.
 const CERTIFICATE_DAYS: u64 = 30;
 /// The last verified backup is too old after this many days.
-const BACKUP_DAYS: u64 = 7;
+const MAX_BACKUP_AGE_DAYS: u64 = 7;
 
 /// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
@@ -173,7 +173,7 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let item = match (backup_error(cluster), age) {
         (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
         (None, None) => warning("no_backup", "no backup has been created yet"),
-        (None, Some(ms)) if ms > BACKUP_DAYS * DAY_MS => {
+        (None, Some(ms)) if ms > MAX_BACKUP_AGE_DAYS * DAY_MS => {
             warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
         }
         (None, Some(_)) => return None,

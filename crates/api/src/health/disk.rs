@@ -7,12 +7,12 @@ use super::attention::warning;
 use super::{Advice as _, item};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.
-const FREE_BYTES: u64 = 1 << 30;
+const MIN_FREE_BYTES: u64 = 1 << 30;
 const MAKE_ROOM: &str = "enlarge its disk, or keep fewer usage records";
 const SET_LIMIT: &str = "settings set --retention-bytes SIZE";
 
 pub(super) fn items(member: &Member) -> impl Iterator<Item = AttentionItem> {
-    [fills_up(member), nearly_full(member), skipped_merges(member), short_past(member)].into_iter().flatten()
+    [fills_up(member), nearly_full(member), skipped_merges(member), short_history(member)].into_iter().flatten()
 }
 
 fn fills_up(member: &Member) -> Option<AttentionItem> {
@@ -33,7 +33,7 @@ fn fills_up(member: &Member) -> Option<AttentionItem> {
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
     let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
-    (free < FREE_BYTES.max(total / 10)).then(|| {
+    (free < MIN_FREE_BYTES.max(total / 10)).then(|| {
         warning(
             "disk_nearly_full",
             format!("node {} has only {} of {} free disk space", member.name, human(free), human(total)),
@@ -53,7 +53,7 @@ fn skipped_merges(member: &Member) -> Option<AttentionItem> {
 }
 
 /// Returns an item if a member keeps fewer days of history than configured.
-fn short_past(member: &Member) -> Option<AttentionItem> {
+fn short_history(member: &Member) -> Option<AttentionItem> {
     let past = member.short_past.as_ref()?;
     let keeps = format!("{} keeps only {} of {} days of history", member.name, past.days, past.retention_days);
     if past.dropped_for_room {

@@ -50,7 +50,7 @@ impl<'a> Draft<'a> {
         }
         let current = match action.subject.load(visit).await {
             // After a double click on Delete the subject is gone, but the key still returns the first response.
-            Err(problem) if problem.status == StatusCode::NOT_FOUND && was_answered(visit, values.get(KEY)).await => {
+            Err(problem) if problem.status == StatusCode::NOT_FOUND && was_processed(visit, values.get(KEY)).await => {
                 Current { label: values.get(CONFIRMED).to_owned(), ..Current::default() }
             }
             current => current?,
@@ -140,10 +140,10 @@ impl<'a> Draft<'a> {
         {
             return Err(Problem::new(StatusCode::CONFLICT, "this name is already in use; choose another name"));
         }
-        let answer = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
+        let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         Ok(Some(match one_time {
             Some(password) => self.secret_page("The one-time password", "Give it to the user.", password),
-            None => self.after(answer)?,
+            None => self.after(response)?,
         }))
     }
 
@@ -183,18 +183,20 @@ impl<'a> Draft<'a> {
         self.visit.show(Ok(page.section(section)))
     }
 
-    fn after(&self, answer: Response) -> Result<Response> {
+    fn after(&self, response: Response) -> Result<Response> {
         Ok(match self.action.then {
             Then::Screen | Then::Page(_) => {
-                let record = header(&answer, "quartermaster-record").unwrap_or_default();
+                let record = header(&response, "quartermaster-record").unwrap_or_default();
                 let seal = self.visit.seal(&[self.action.id, record]);
                 self.back().with("done", self.action.id).with("record", record).with("seal", seal).redirect()
             }
-            Then::Token => self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&answer)?.token),
+            Then::Token => {
+                self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
+            }
             Then::Download(ending) => {
                 // A signed position comes inside of JSON.
-                let position = (ending == "position").then(|| api::body::<SignedPosition>(&answer)).transpose()?;
-                let file = position.map_or(answer, |position| {
+                let position = (ending == "position").then(|| api::body::<SignedPosition>(&response)).transpose()?;
+                let file = position.map_or(response, |position| {
                     Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text)
                 });
                 let clock = &self.visit.clock;
@@ -341,7 +343,7 @@ impl<'a> Draft<'a> {
 }
 
 /// Returns true if the cluster has already processed a request by this user with this key.
-async fn was_answered(visit: &Visit, key: &str) -> bool {
+async fn was_processed(visit: &Visit, key: &str) -> bool {
     let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
     view.is_ok_and(|view| view.state.answered.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
 }

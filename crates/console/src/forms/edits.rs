@@ -12,10 +12,10 @@ use crate::view::{Cell, Table, grouped};
 use crate::visit::Visit;
 
 /// Maximum number of names shown as added, and as removed.
-const NAMES: usize = 15;
+const MAX_NAMES: usize = 15;
 
 /// Number of an object's recent records that are searched for its last edit.
-const RECORDS: usize = 1_000;
+const MAX_RECORDS: usize = 1_000;
 
 /// The commands that edit a versioned object.
 const EDITS: [&str; 14] = [
@@ -44,7 +44,7 @@ fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
 
 /// Lists the first few names and counts the rest.
 pub(super) fn few(names: &[impl AsRef<str>]) -> String {
-    let first: Vec<&str> = names.iter().take(NAMES).map(AsRef::as_ref).collect();
+    let first: Vec<&str> = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();
     match names.len() - first.len() {
         0 => first.join(", "),
         more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
@@ -100,6 +100,6 @@ pub(super) async fn last(visit: &Visit) -> Option<JournalRecord> {
         "" => url.with("kind", "change_settings"),
         name => url.with("object", name),
     };
-    let records = visit.api.get::<JournalPage>(url.with("limit", RECORDS)).await.ok()?.records;
+    let records = visit.api.get::<JournalPage>(url.with("limit", MAX_RECORDS)).await.ok()?.records;
     records.into_iter().rfind(|record| EDITS.contains(&record.command.as_str()) && !record.events.is_empty())
 }

@@ -1,6 +1,6 @@
 //! Form fields, which convert between the API's JSON and editable text.
 
-use quartermaster_api::api::shown;
+use quartermaster_api::api::truncate;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_types::api::{KnownRight, Page, Pool, Role, Stack};
 use quartermaster_types::duration::{self, millis};
@@ -15,7 +15,7 @@ use crate::view::{Choice, Control, Input, glossary};
 use crate::visit::Visit;
 
 /// Maximum number of choices that a field offers.
-const CHOICES: usize = 1_000;
+const MAX_CHOICES: usize = 1_000;
 /// The input in which a new password is typed once more.
 pub(super) const REPEATED: &str = "_repeated";
 
@@ -115,7 +115,7 @@ impl Field {
             Kind::Number | Kind::NumberOrNull => text
                 .parse::<u32>()
                 .map(Value::from)
-                .map_err(|_invalid| format!("`{}` is not a whole number", shown(text))),
+                .map_err(|_invalid| format!("`{}` is not a whole number", truncate(text))),
             Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Kind::Span if text == "0" => Ok(0.into()),
             Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
@@ -192,7 +192,7 @@ impl Field {
 
 /// Fetches a list of choices, or returns `None` if it is too long to offer, in which case names must be typed.
 async fn choices<T: DeserializeOwned>(visit: &Visit, list: &'static str) -> Option<Vec<T>> {
-    let page: Page<T> = visit.api.get(Url::api(list).with("limit", CHOICES)).await.ok()?;
+    let page: Page<T> = visit.api.get(Url::api(list).with("limit", MAX_CHOICES)).await.ok()?;
     page.next.is_none().then_some(page.items)
 }
 
@@ -203,7 +203,7 @@ fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {
 /// Returns a select of the active pools with their usage. With `any`, it includes an "All" option.
 pub(crate) async fn pool_control(visit: &Visit, any: bool) -> Control {
     let all = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
-    let pools = if all <= Some(CHOICES) { choices::<Pool>(visit, "pools").await } else { None };
+    let pools = if all <= Some(MAX_CHOICES) { choices::<Pool>(visit, "pools").await } else { None };
     let Some(pools) = pools else { return Control::Line("text") };
     let choice = |pool: &Pool| {
         let [used, quota] = [pool.used_bytes, pool.effective_quota_bytes].map(quantity::human);

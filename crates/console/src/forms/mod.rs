@@ -29,7 +29,7 @@ use super::visit::Visit;
 /// Returns the button for an action, if the user may perform it.
 pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
     let (_, action) =
-        actions::find(id).filter(|(_, action)| !visit.is_past() && action.missing_right(visit).is_none())?;
+        actions::find(id).filter(|(_, action)| !visit.is_historical() && action.missing_right(visit).is_none())?;
     let mut link = Link::new(action.button, Url::page("do").join(id).with("name", name));
     link.about = readable(name);
     link.is_dangerous = action.confirm == Confirm::Name;

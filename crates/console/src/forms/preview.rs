@@ -48,10 +48,10 @@ pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block>
     [zone, records, backups].into_iter().flatten().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
 }
 
-fn changes(visit: &Visit, answer: &DryRunChanges) -> Section {
+fn changes(visit: &Visit, response: &DryRunChanges) -> Section {
     // The form already shows which slaves are added and removed.
     let rows =
-        answer.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array()).map(|change| {
+        response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array()).map(|change| {
             let value = |value| Cell::field(&visit.clock, &change.field, value);
             let what = Cell::text(&change.name).note(words(&change.kind));
             let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
@@ -62,7 +62,7 @@ fn changes(visit: &Visit, answer: &DryRunChanges) -> Section {
                 value(&change.after),
             ]
         });
-    let more = answer.more_changes;
+    let more = response.more_changes;
     Section::new("What changes")
         .block(
             Table::new(&["Object", "Property", "Before", "After"], rows)

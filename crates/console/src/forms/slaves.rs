@@ -12,9 +12,9 @@ use crate::view::{Choice, Control};
 use crate::visit::Visit;
 
 /// Maximum number of slaves that a picker offers.
-const OFFERED: usize = 200;
+const MAX_OFFERED: usize = 200;
 /// Maximum number of slaves in one lookup, which equals the most that a pool can list.
-const LOOKED_UP: usize = 10_000;
+const MAX_LOOKUPS: usize = 10_000;
 
 fn line(id: &str, label: Option<&String>) -> String {
     match label.filter(|label| *label != id && !label.trim().is_empty()) {
@@ -37,7 +37,7 @@ pub(super) fn id(line: &str) -> &str {
 
 /// Checkboxes for the largest slaves of the pool that the form is about.
 pub(super) async fn picker(visit: &Visit) -> Control {
-    let url = Url::api("slaves").with("pool", visit.param("name")).with("sort", "-used").with("limit", OFFERED);
+    let url = Url::api("slaves").with("pool", visit.param("name")).with("sort", "-used").with("limit", MAX_OFFERED);
     let slaves = visit.api.get::<Page<Slave>>(url).await.map(|page| page.items).unwrap_or_default();
     let choice = |slave: &Slave| Choice::new(&slave.slave, &slave.label, &format!("{} today", human(slave.used_bytes)));
     Control::Checkboxes(slaves.iter().map(choice).collect())
@@ -49,7 +49,7 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
     let old: BTreeSet<&str> = before.lines().chain(["*"]).collect();
     let all = typed.lines().map(str::trim).filter(|line| !line.is_empty());
     let (kept, new): (Vec<&str>, Vec<&str>) = all.partition(|line| old.contains(line));
-    let mut url = Url::api("slaves").with("limit", LOOKED_UP);
+    let mut url = Url::api("slaves").with("limit", MAX_LOOKUPS);
     let names = new.iter().flat_map(|line| parts(line).chain([*line, id(line)]));
     url.pairs.extend(names.map(|name| ("name".to_owned(), name.to_owned())));
     let slaves = if new.is_empty() { Vec::new() } else { visit.api.get::<Page<Slave>>(url).await?.items };

@@ -12,7 +12,7 @@ use quartermaster_types::text;
 use crate::api::{Problem, Result};
 
 /// Maximum number of fields in a form. Each checkbox counts as one.
-const FIELDS: usize = 10_000;
+const MAX_FIELDS: usize = 10_000;
 
 /// Values by field name. Lines end with `\n`, and checkboxes with the same name get one line each.
 #[derive(Default)]
@@ -25,7 +25,7 @@ impl Values {
         if let Ok(boundary) = multer::parse_boundary(head.header(CONTENT_TYPE).unwrap_or_default()) {
             return Values::multipart(body, boundary).await;
         }
-        let text = std::str::from_utf8(&body).ok().filter(|text| text.split('&').count() <= FIELDS);
+        let text = std::str::from_utf8(&body).ok().filter(|text| text.split('&').count() <= MAX_FIELDS);
         let mut values = Values::default();
         for (name, value) in text.and_then(split_query).ok_or_else(|| Problem::bad_input("cannot read the form"))? {
             values.add(name, &value);
@@ -38,7 +38,7 @@ impl Values {
         let unreadable = |error: multer::Error| Problem::bad_input(format!("cannot read the form: {error}"));
         let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
         let (mut values, mut files) = (Values::default(), Values::default());
-        for _ in 0..=FIELDS {
+        for _ in 0..=MAX_FIELDS {
             let Some(part) = parts.next_field().await.map_err(unreadable)? else {
                 values.0.extend(files.0.into_iter().filter(|(_, text)| !text.is_empty()));
                 return Ok(values);
@@ -49,7 +49,7 @@ impl Values {
                 .map_err(|error| Problem::bad_input(format!("expected text, but the file is {error}")))?;
             if is_file { files.add(name, &text) } else { values.add(name, &text) }
         }
-        Err(Problem::bad_input(format!("a form can have at most {FIELDS} fields")))
+        Err(Problem::bad_input(format!("a form can have at most {MAX_FIELDS} fields")))
     }
 
     fn add(&mut self, name: String, value: &str) {

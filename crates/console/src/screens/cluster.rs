@@ -38,7 +38,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let can_finalize = members.iter().all(|member| member.newest_rules > Some(cluster.rules));
     let mut page = Page::new("cluster", "Cluster")
         .links(visit.actions(if can_finalize { &["back-up", "finalize"] } else { &["back-up"] }, ""));
-    if visit.is_past() {
+    if visit.is_historical() {
         let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
         let table = Block::Table(Table::new(&["Node", "API", "Peers"], rows));
         page = page.section(

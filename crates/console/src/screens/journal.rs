@@ -13,7 +13,7 @@ use crate::visit::Visit;
 
 pub(super) const HEADS: [&str; 6] = ["Record", "Time", "User", "Action", "Outcome", "Explanation"];
 /// Maximum number of events shown for one record.
-const EVENTS: usize = 20;
+const MAX_EVENTS: usize = 20;
 /// The JSON field that holds an event's type.
 const TAG: &str = "event";
 
@@ -135,11 +135,11 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
     let events = &record.events;
     let effects = events
         .iter()
-        .take(EVENTS)
+        .take(MAX_EVENTS)
         .map(|event| json!(event))
         .map(|event| Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
-    let more = (events.len() > EVENTS)
-        .then(|| Block::text(format!("{} more events are in the export.", events.len() - EVENTS)));
+    let more = (events.len() > MAX_EVENTS)
+        .then(|| Block::text(format!("{} more events are in the export.", events.len() - MAX_EVENTS)));
     Ok(why.into_iter().chain(effects).chain(more.map(|more| Section::new("").block(more))).fold(page, Page::section))
 }
 

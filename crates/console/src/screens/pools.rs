@@ -11,9 +11,9 @@ use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, joined};
 use crate::visit::Visit;
 
 /// Maximum number of stacks on a page.
-const STACKS: usize = 1_000;
+const MAX_STACKS: usize = 1_000;
 /// Maximum number of days that are drawn as boxes.
-const BOXES: u16 = 60;
+const MAX_BOXES: u16 = 60;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
@@ -123,7 +123,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
 }
 
 pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
-    Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", STACKS)).await?.items)
+    Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", MAX_STACKS)).await?.items)
 }
 
 /// Shows a pool's usage against its quota.
@@ -155,7 +155,7 @@ fn slave_state(slave: &Slave) -> Cell {
 /// A box for each day of the window in which a pool's warnings count.
 fn window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
     let days = stacks.iter().find(|stack| stack.id == pool.stack).map_or(0, |stack| stack.window_days);
-    let boxes = (1..=u16::try_from(days).unwrap_or(BOXES).min(BOXES)).rev().map(|ago| {
+    let boxes = (1..=u16::try_from(days).unwrap_or(MAX_BOXES).min(MAX_BOXES)).rev().map(|ago| {
         let day = visit.clock.days_ago(ago);
         (day.to_string(), pool.warning_days.contains(&day))
     });

@@ -16,7 +16,7 @@ use crate::visit::Visit;
 pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Free", "Reserved", "Borrowed", "Workers"];
 pub(super) const NO_SEATS: &str = "No license grants seats.";
 /// Number of recent refusals that are shown.
-const REFUSALS: usize = 10;
+const MAX_REFUSALS: usize = 10;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
@@ -119,7 +119,7 @@ async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
         return None;
     }
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
-    let url = url.with("from", visit.clock.days_ago(usage::MONTH)).with("before", u64::MAX).with("limit", REFUSALS);
+    let url = url.with("from", visit.clock.days_ago(usage::MONTH)).with("before", u64::MAX).with("limit", MAX_REFUSALS);
     let table = |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("No recent refusals.");
     Some(Section::new("Recent refusals").block(visit.api.get(url).await.map(table)))
 }

@@ -14,22 +14,22 @@ use crate::view::{Block, Cell, Link, Notice, Page, Section, Step, Table, Tone, s
 use crate::visit::Visit;
 
 /// Number of rows in each short list.
-const FEW: usize = 5;
+const SHORT_LIST_ROWS: usize = 5;
 /// Number of days of history that are searched to find out whether a seat was ever taken.
 const YEAR: u16 = 365;
 /// Maximum number of seat types that are searched for the scarcest ones.
-const SEAT_TYPES: usize = 1_000;
+const MAX_SEAT_TYPES: usize = 1_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", FEW);
+    let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", SHORT_LIST_ROWS);
     let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
     let stacks = pools::stacks(visit).await?;
     let slaves = visit.api.get::<api::Page<Slave>>(few("slaves", "")).await?.total.unwrap_or(0) as u64;
-    let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", SEAT_TYPES)).await?.items;
+    let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", MAX_SEAT_TYPES)).await?.items;
     seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.free));
-    seats.truncate(FEW);
+    seats.truncate(SHORT_LIST_ROWS);
     let active = stacks.iter().filter(|stack| stack.active);
-    let tiles = active.take(FEW).map(|stack| {
+    let tiles = active.take(SHORT_LIST_ROWS).map(|stack| {
         ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
     });
     let tiles = tiles.chain([
@@ -122,11 +122,11 @@ fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
 }
 
 async fn forecast(visit: &Visit) -> Result<Block> {
-    if visit.age.is_some() && !visit.is_past() {
+    if visit.age.is_some() && !visit.is_historical() {
         return Ok(Block::Empty("There is no forecast while the cluster cannot accept reports."));
     }
     let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
-    let rows = forecast.items.iter().take(2 * FEW).map(|item| {
+    let rows = forecast.items.iter().take(2 * SHORT_LIST_ROWS).map(|item| {
         let name = &item.name;
         let about = match item.kind {
             ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),

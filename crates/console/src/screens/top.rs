@@ -9,7 +9,7 @@ use crate::visit::Visit;
 
 const ROWS: usize = 10;
 /// Maximum number of recent days with a warning that get a link.
-const DAYS_OVER: usize = 10;
+const MAX_DAYS_OVER: usize = 10;
 
 /// Lists the top users in one dimension. An empty `pool` means all pools, and an empty `day` means today.
 pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &str) -> Section {
@@ -42,7 +42,7 @@ pub(super) fn days(visit: &Visit, over: &[Date]) -> Section {
     let chosen = Some(visit.param("day")).filter(|day| !day.is_empty()).unwrap_or(&today);
     let form = Form::get(visit.here(), vec![Input::new("day", "Day", Control::Line("date")).value(chosen)], "Show");
     let link = |day: &Date| Link::new(day.to_string(), visit.here().with("day", day));
-    let links: Vec<Link> = over.iter().rev().take(DAYS_OVER).map(link).collect();
+    let links: Vec<Link> = over.iter().rev().take(MAX_DAYS_OVER).map(link).collect();
     let mut section = Section::new("Top users");
     section.note =
         if links.is_empty() { "" } else { "The buttons select days on which the pool exceeded its quota." }.to_owned();

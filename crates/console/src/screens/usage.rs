@@ -27,9 +27,9 @@ const HOURS: u64 = 48;
 /// Number of days before today at which a chart starts.
 pub(super) const MONTH: u16 = 29;
 /// Maximum number of names with their own color.
-const SERIES: usize = 5;
+const MAX_SERIES: usize = 5;
 /// Maximum number of names that are fetched per day. Smaller ones are counted under "All others" for that day.
-const NAMES: usize = 50;
+const MAX_NAMES: usize = 50;
 /// Number of rows in the tables.
 const LARGEST: usize = 10;
 const NO_USAGE: &str = "No usage was reported in this period.";
@@ -52,7 +52,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     ];
     let days = Section::new("By day").block(Form::get(visit.here(), inputs, "Show"));
     let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
-    let history: UsageHistory = match visit.api.get(query(Url::api("usage/days")).with("limit", NAMES)).await {
+    let history: UsageHistory = match visit.api.get(query(Url::api("usage/days")).with("limit", MAX_NAMES)).await {
         Ok(history) => history,
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
@@ -108,7 +108,7 @@ fn split(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
     }
     let mut names: Vec<&str> = sums.keys().copied().collect();
     names.sort_by_key(|name| Reverse(sums[name].0));
-    names.truncate(SERIES);
+    names.truncate(MAX_SERIES);
     let mut bars = daily_bars(history.from, history.to, |date| {
         let day = history.days.iter().find(|day| day.day == date)?;
         let used = |name: &&str| sum(day.rows.iter().filter(|row| row.name == *name).map(|row| row.used_bytes));
@@ -133,7 +133,7 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> Result<Block> {
     if visit.rules < RULES_7 {
         return of_one(visit, "pool", name).await;
     }
-    let url = Url::api("usage/days").with("by", "sourcetype").with("pool", name).with("limit", NAMES);
+    let url = Url::api("usage/days").with("by", "sourcetype").with("pool", name).with("limit", MAX_NAMES);
     let history: UsageHistory = visit.api.get(url.with("from", visit.clock.days_ago(MONTH))).await?;
     Ok(split(&history, &quotas(visit, &history, name).await?))
 }
@@ -163,11 +163,11 @@ pub(super) fn daily_bars(from: Date, to: Date, values: impl Fn(Date) -> Option<(
 }
 
 pub(super) async fn hours(visit: &Visit) -> Result<Block> {
-    let answer: UsageHours = visit.api.get(Url::api("usage/hours")).await?;
-    let last = answer.hours.last().map_or(visit.clock.now, |hour| hour.start);
+    let response: UsageHours = visit.api.get(Url::api("usage/hours")).await?;
+    let last = response.hours.last().map_or(visit.clock.now, |hour| hour.start);
     let bars = (0..HOURS).rev().map(|ago| {
         let start = Timestamp::from_millis(last.millis().saturating_sub(ago * 3_600_000));
-        let parts = answer.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
+        let parts = response.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
         let name = |format| visit.clock.zone.format(start, format);
         Bar { names: (name("%Y-%m-%d %H:%M"), name("%a %H:%M")), parts, limit: None }
     });

@@ -12,7 +12,7 @@ use crate::api::plain;
 use crate::url::Url;
 
 /// Maximum length of a text on a page. Exports are not truncated.
-const TEXT_CHARS: usize = 1_000;
+const MAX_TEXT_CHARS: usize = 1_000;
 /// The percentage at which a meter turns to a warning.
 const NEARLY_FULL: u128 = 80;
 
@@ -225,7 +225,7 @@ pub(crate) fn readable(text: &str) -> String {
         matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') || (c.is_control() && !c.is_whitespace())
     };
     let mut letters = text.chars().map(|c| if is_control(c) { char::REPLACEMENT_CHARACTER } else { c });
-    let mut shown: String = letters.by_ref().take(TEXT_CHARS).collect();
+    let mut shown: String = letters.by_ref().take(MAX_TEXT_CHARS).collect();
     shown.extend(letters.next().map(|_| '…'));
     shown
 }

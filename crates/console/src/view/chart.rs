@@ -10,7 +10,7 @@ use super::{Cell, Table, grouped};
 /// Approximate number of labeled bars.
 const LABELS: usize = 5;
 /// Maximum number of steps on the vertical axis.
-const STEPS: u64 = 4;
+const MAX_STEPS: u64 = 4;
 /// A limit above this multiple of the highest bar is not drawn, because it would flatten the bars.
 const FAR: u64 = 4;
 /// The fraction of its slot that a bar fills.
@@ -117,12 +117,12 @@ impl Chart {
     }
 }
 
-/// The smallest round number of which [`STEPS`] reach `highest`.
+/// The smallest round number of which [`MAX_STEPS`] reach `highest`.
 fn round_step(highest: u64, base: u64) -> u64 {
     let units = std::iter::successors(Some(1_u64), |unit| unit.checked_mul(base));
     let mut round =
         units.flat_map(|unit| [1, 2, 5, 10, 20, 50, 100, 200, base / 2].map(|times| unit.saturating_mul(times)));
-    round.find(|step| step.saturating_mul(STEPS) >= highest).unwrap_or(highest)
+    round.find(|step| step.saturating_mul(MAX_STEPS) >= highest).unwrap_or(highest)
 }
 
 fn numbers(unit: Unit, series: &[String], bars: &[Bar]) -> Table {

@@ -80,7 +80,7 @@ pub(crate) struct Frame<'a> {
     pub(crate) others: Vec<(&'a str, &'a str)>,
     pub(crate) takes_writes: bool,
     pub(crate) attention: Option<Summary>,
-    pub(crate) shown: String,
+    pub(crate) data_time: String,
     pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
     /// The target of the "Look back" form.
     pub(crate) here: Url,

@@ -15,10 +15,10 @@ use quartermaster_replica::Unavailable;
 use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_warning};
 use super::json::{Node, list, object};
 use super::{media, routes};
-use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
+use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::request::Head;
 use crate::api::response::Response;
-use crate::api::{refusal_messages, shown};
+use crate::api::{refusal_messages, truncate};
 use crate::auth::AuthError;
 
 const ILLEGAL: &str = "illegal_argument_exception";
@@ -45,7 +45,7 @@ pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
         response = response.with("x-elastic-product", "Elasticsearch");
     }
     let deprecated = matches!(api_error, ApiError::BadRequest(BadRequest::BadQuery { name: ACCEPT_ENTERPRISE, .. }));
-    complete_reply(head, api_error, with_warning(response, deprecated))
+    finish_error_response(head, api_error, with_warning(response, deprecated))
 }
 
 /// An error in the usual format.
@@ -90,7 +90,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::Refused(refusal) => refused(head, refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            error(StatusCode::NOT_FOUND, "resource_not_found_exception", format!("{what} {} not found", shown(name)))
+            error(StatusCode::NOT_FOUND, "resource_not_found_exception", format!("{what} {} not found", truncate(name)))
         }
         ApiError::License(problem) => license(problem),
         ApiError::TooLate { write: true } => error(
@@ -107,7 +107,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
 fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
     let unsupported = || {
-        let content_type = head.header(CONTENT_TYPE).map(shown);
+        let content_type = head.header(CONTENT_TYPE).map(truncate);
         let text = content_type.map_or_else(
             || "Content-Type header is missing".to_owned(),
             |content_type| format!("Content-Type header [{content_type}] is not supported"),
@@ -152,7 +152,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
                 .with(CONNECTION, "close")
         }
         BadRequest::CutOff { what } => {
-            error(bad, "i_o_exception", format!("the request body is incomplete: {}", shown(what)))
+            error(bad, "i_o_exception", format!("the request body is incomplete: {}", truncate(what)))
                 .with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
@@ -167,8 +167,8 @@ fn uri(head: &Head) -> String {
     let pair =
         |(name, value): &(String, String)| if value.is_empty() { name.clone() } else { format!("{name}={value}") };
     let query: Vec<String> = head.query.iter().map(pair).collect();
-    let path = shown(&head.shown_path());
-    if query.is_empty() { path } else { format!("{path}?{}", shown(&query.join("&"))) }
+    let path = truncate(&head.display_path());
+    if query.is_empty() { path } else { format!("{path}?{}", truncate(&query.join("&"))) }
 }
 
 /// The user name in the request's own Basic credentials, for messages to that client.
@@ -177,7 +177,7 @@ fn user(head: &Head) -> Option<String> {
     let (scheme, rest) = value.split_once(' ')?;
     let text = String::from_utf8(STANDARD.decode(rest.trim()).ok()?).ok()?;
     let (name, _) = text.split_once(':')?;
-    scheme.eq_ignore_ascii_case("basic").then(|| shown(name))
+    scheme.eq_ignore_ascii_case("basic").then(|| truncate(name))
 }
 
 fn unauthenticated(reason: String) -> ErrorBody {

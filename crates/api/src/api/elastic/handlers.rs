@@ -27,7 +27,7 @@ use crate::api::response::Response;
 use crate::api::router::Result;
 
 /// Maximum body size on endpoints that take none, so that a client that sends one by mistake still gets a response.
-const STRAY_BYTES: usize = 8 << 10;
+const MAX_STRAY_BYTES: usize = 8 << 10;
 /// Introduces the list of features that are lost when a license is replaced.
 const UPDATE: &str = "This license update requires acknowledgement. To acknowledge the license, please read the following \
                       messages and update the license again, this time with the \"acknowledge=true\" parameter:";
@@ -87,10 +87,10 @@ fn response(call: &Call, status: StatusCode, text: String) -> Response {
 
 async fn check_no_body(call: &mut Call) -> Result<()> {
     media::check(&call.head, false)?;
-    if call.body.read_unpacked(&call.head, STRAY_BYTES).await?.is_empty() {
+    if call.body.read_unpacked(&call.head, MAX_STRAY_BYTES).await?.is_empty() {
         return Ok(());
     }
-    let request = format!("{} {}", call.head.method, call.head.shown_path());
+    let request = format!("{} {}", call.head.method, call.head.display_path());
     Err(params::bad("body", format!("request [{request}] does not support having a body")).into())
 }
 
@@ -343,7 +343,7 @@ pub(super) async fn start_trial(call: &mut Call) -> Result {
     let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
     let kind = call.head.param("type").unwrap_or("trial").to_ascii_lowercase();
     if !TRIAL_KINDS.contains(&kind.as_str()) {
-        let (kind, kinds) = (crate::api::shown(&kind), TRIAL_KINDS.join(","));
+        let (kind, kinds) = (crate::api::truncate(&kind), TRIAL_KINDS.join(","));
         let what = match mode_of(&kind) {
             Some(_) => format!("Cannot start trial of type [{kind}]. Valid trial types are [{kinds}]"),
             None => format!("unrecognised license type [ {kind}], supported license types are [{kinds}]"),

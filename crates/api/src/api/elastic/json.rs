@@ -5,8 +5,8 @@ use serde_json::Value;
 use crate::api::wildcard;
 
 /// Maximum number of patterns in a `filter_path`, and most segments in a pattern. Both limit the cost of matching.
-const PATTERNS: usize = 64;
-const SEGMENTS: usize = 16;
+const MAX_PATTERNS: usize = 64;
+const MAX_SEGMENTS: usize = 16;
 
 /// A value whose members keep their order.
 #[derive(Debug, Clone, PartialEq)]
@@ -118,7 +118,7 @@ impl Filter {
     pub(super) fn parse(text: &str) -> Option<Filter> {
         let mut filter = Filter::default();
         let patterns: Vec<&str> = text.split(',').map(str::trim).filter(|pattern| !pattern.is_empty()).collect();
-        if patterns.len() > PATTERNS {
+        if patterns.len() > MAX_PATTERNS {
             return None;
         }
         for pattern in patterns {
@@ -129,7 +129,7 @@ impl Filter {
             let mut segments: Vec<String> = pattern.split('.').map(str::to_owned).collect();
             // `a.**.**.b` matches the same as `a.**.b`, and costs more
             segments.dedup_by(|one, other| one == "**" && other == "**");
-            if segments.len() > SEGMENTS {
+            if segments.len() > MAX_SEGMENTS {
                 return None;
             }
             list.push(segments);
@@ -211,8 +211,8 @@ mod tests {
 
     #[test]
     fn matching_cost_is_bounded_by_the_pattern_length() {
-        assert_eq!(Filter::parse(&"a,".repeat(PATTERNS + 1)), None);
-        assert_eq!(Filter::parse(&"a.".repeat(SEGMENTS)), None);
+        assert_eq!(Filter::parse(&"a,".repeat(MAX_PATTERNS + 1)), None);
+        assert_eq!(Filter::parse(&"a.".repeat(MAX_SEGMENTS)), None);
         assert!(!wildcard::matches("*a*a*a*a*a*a*b", &"a".repeat(5_000)));
         assert_eq!(filtered(&"**.".repeat(500)), "{}");
     }

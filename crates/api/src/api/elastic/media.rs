@@ -105,6 +105,6 @@ fn check_version(name: &'static str, requested: &Requested, head: &Head) -> Resu
 }
 
 fn header_values(head: &Head) -> String {
-    let shorten = |value: Option<&str>| crate::api::shown(value.unwrap_or("null"));
+    let shorten = |value: Option<&str>| crate::api::truncate(value.unwrap_or("null"));
     format!("Accept={}, Content-Type={}", shorten(head.header(ACCEPT)), shorten(head.header(CONTENT_TYPE)))
 }

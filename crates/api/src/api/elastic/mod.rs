@@ -38,7 +38,7 @@ const NO_QUORUM: Duration = Duration::from_millis(100);
 /// The dialect.
 pub struct Elastic;
 
-static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::OK).with("allow", call.name(0))));
+static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::OK).with("allow", call.path_param(0))));
 
 impl Dialect for Elastic {
     const NAME: &'static str = "elastic";
@@ -74,7 +74,7 @@ impl Dialect for Elastic {
         Ok(())
     }
 
-    async fn answer(call: &mut Call) -> Result {
+    async fn respond(call: &mut Call) -> Result {
         if call.route.method != OPTIONS.method {
             handlers::check(call).await?;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::json::Filter;
 use crate::api::error::BadRequest;
 use crate::api::request::Head;
-use crate::api::shown;
+use crate::api::truncate;
 
 /// Parameters of every path. `consistency` is our addition: it lets a client accept a stale response rather than none.
 pub const COMMON: [&str; 6] = ["consistency", "error_trace", "filter_path", "format", "human", "pretty"];
@@ -45,13 +45,13 @@ pub(super) fn common(head: &Head, known: &[&str]) -> Result<Common, BadRequest> 
     unknown.dedup();
     if !unknown.is_empty() {
         let plural = if unknown.len() == 1 { "" } else { "s" };
-        let names: Vec<String> = unknown.iter().map(|name| format!("[{}]", shown(name))).collect();
+        let names: Vec<String> = unknown.iter().map(|name| format!("[{}]", truncate(name))).collect();
         let what =
-            format!("request [{}] contains unrecognized parameter{plural}: {}", head.shown_path(), names.join(", "));
+            format!("request [{}] contains unrecognized parameter{plural}: {}", head.display_path(), names.join(", "));
         return Err(bad("unrecognized", what));
     }
     if let Some(format) = head.param("format").filter(|format| !format.eq_ignore_ascii_case("json")) {
-        return Err(bad("format", format!("format [{}] is not supported, only [json]", shown(format))));
+        return Err(bad("format", format!("format [{}] is not supported, only [json]", truncate(format))));
     }
     let filter = Filter::parse(head.param("filter_path").unwrap_or_default());
     flag(head, "error_trace")?;
@@ -69,7 +69,7 @@ pub(super) fn flag(head: &Head, name: &'static str) -> Result<Option<bool>, BadR
         Some("" | "true") => Ok(Some(true)),
         Some("false") => Ok(Some(false)),
         Some(other) => {
-            let what = format!("Failed to parse value [{}] as only [true] or [false] are allowed.", shown(other));
+            let what = format!("Failed to parse value [{}] as only [true] or [false] are allowed.", truncate(other));
             Err(bad(name, what))
         }
     }
@@ -79,7 +79,7 @@ pub(super) fn flag(head: &Head, name: &'static str) -> Result<Option<bool>, BadR
 pub(super) fn time(head: &Head, name: &'static str) -> Result<Option<Duration>, BadRequest> {
     let Some(text) = head.param(name) else { return Ok(None) };
     let wrong = |why: &str| {
-        bad(name, format!("failed to parse setting [{name}] with value [{}] as a time value: {why}", shown(text)))
+        bad(name, format!("failed to parse setting [{name}] with value [{}] as a time value: {why}", truncate(text)))
     };
     let lower = text.trim().to_ascii_lowercase();
     match lower.as_str() {

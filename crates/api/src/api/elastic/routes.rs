@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::user::Right;
 
 use super::{handlers, nodes};
 use crate::api::Needs;
-use crate::api::router::{Route, Router, later, now};
+use crate::api::router::{Route, Router, async_route, sync_route};
 
 const READ: Needs = Needs::Right(Right::View);
 const WRITE: Needs = Needs::Right(Right::InstallLicenses);
@@ -15,44 +15,46 @@ const TIMES: &[&str] = &["master_timeout", "timeout"];
 const TRIAL: &[&str] = &["acknowledge", "master_timeout", "timeout", "type"];
 
 const fn root(method: &'static str) -> Route {
-    now(method, "/", READ, handlers::root).permission("cluster:monitor/main")
+    sync_route(method, "/", READ, handlers::root).permission("cluster:monitor/main")
 }
 
 const fn put(method: &'static str) -> Route {
-    later(method, "/_license", WRITE, |call| Box::pin(handlers::put(call)))
+    async_route(method, "/_license", WRITE, |call| Box::pin(handlers::put(call)))
         .permission("cluster:admin/xpack/license/put")
         .query(PUT)
 }
 
 const fn nodes_info(path: &'static str) -> Route {
-    now("GET", path, READ, nodes::nodes).permission("cluster:monitor/nodes/info").query(&["flat_settings", "timeout"])
+    sync_route("GET", path, READ, nodes::nodes)
+        .permission("cluster:monitor/nodes/info")
+        .query(&["flat_settings", "timeout"])
 }
 
 /// Every route.
 pub static ROUTES: [Route; 17] = [
     root("GET"),
     root("HEAD"),
-    now("GET", "/_license", READ, handlers::get).permission("cluster:monitor/xpack/license/get").query(&[
+    sync_route("GET", "/_license", READ, handlers::get).permission("cluster:monitor/xpack/license/get").query(&[
         "accept_enterprise",
         "local",
         "master_timeout",
     ]),
     put("PUT"),
     put("POST"),
-    later("DELETE", "/_license", WRITE, |call| Box::pin(handlers::delete(call)))
+    async_route("DELETE", "/_license", WRITE, |call| Box::pin(handlers::delete(call)))
         .permission("cluster:admin/xpack/license/delete")
         .query(TIMES),
-    now("GET", "/_license/basic_status", WRITE, handlers::basic_status)
+    sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
         .permission("cluster:admin/xpack/license/basic_status"),
-    now("GET", "/_license/trial_status", WRITE, handlers::trial_status)
+    sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
         .permission("cluster:admin/xpack/license/trial_status"),
-    later("POST", "/_license/start_basic", WRITE, |call| Box::pin(handlers::start_basic(call)))
+    async_route("POST", "/_license/start_basic", WRITE, |call| Box::pin(handlers::start_basic(call)))
         .permission("cluster:admin/xpack/license/start_basic")
         .query(PUT),
-    later("POST", "/_license/start_trial", WRITE, |call| Box::pin(handlers::start_trial(call)))
+    async_route("POST", "/_license/start_trial", WRITE, |call| Box::pin(handlers::start_trial(call)))
         .permission("cluster:admin/xpack/license/start_trial")
         .query(TRIAL),
-    now("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").query(&[
+    sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").query(&[
         "accept_enterprise",
         "categories",
         "master_timeout",

@@ -9,11 +9,11 @@ use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Unavailable;
 use serde::Serialize;
 
-use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
+use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::refusal_messages;
 use crate::api::request::Head;
 use crate::api::response::Response;
-use crate::api::shown;
+use crate::api::truncate;
 use crate::auth::AuthError;
 
 #[derive(Debug, Serialize)]
@@ -38,7 +38,7 @@ fn boom(status: StatusCode, message: impl Into<String>) -> Response {
 /// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let response = describe(api_error);
-    complete_reply(head, api_error, response)
+    finish_error_response(head, api_error, response)
 }
 
 fn describe(api_error: &ApiError) -> Response {
@@ -48,7 +48,7 @@ fn describe(api_error: &ApiError) -> Response {
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            boom(StatusCode::NOT_FOUND, format!("No {what} found with ID {}.", shown(name)))
+            boom(StatusCode::NOT_FOUND, format!("No {what} found with ID {}.", truncate(name)))
         }
         ApiError::License(problem) => license(problem),
         ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "the request timed out"),
@@ -72,9 +72,9 @@ fn bad_request(bad_request: &BadRequest) -> Response {
         // hapi also responds 404 when a path has no route for the method
         BadRequest::WrongMethod { allow } => boom(StatusCode::NOT_FOUND, "Not Found").with("allow", allow),
         BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
-        BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", shown(what))),
+        BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", truncate(what))),
         BadRequest::BadHeader { name, what } => boom(bad, format!("Invalid request headers input: {name}: {what}")),
-        BadRequest::BadBody { what } => boom(bad, shown(what)),
+        BadRequest::BadBody { what } => boom(bad, truncate(what)),
         BadRequest::TooDeep { limit } => {
             boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep"))
         }
@@ -87,7 +87,7 @@ fn bad_request(bad_request: &BadRequest) -> Response {
             boom(StatusCode::REQUEST_TIMEOUT, "timed out reading the payload").with("connection", "close")
         }
         BadRequest::CutOff { what } => {
-            boom(bad, format!("the payload is incomplete: {}", shown(what))).with("connection", "close")
+            boom(bad, format!("the payload is incomplete: {}", truncate(what))).with("connection", "close")
         }
         BadRequest::Compressed => boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed payloads are not supported"),
         BadRequest::WrongType { wants } => {

@@ -38,7 +38,7 @@ pub(super) fn license_status(call: &Call) -> Result {
 /// One license key, with the key itself.
 pub(super) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&row(state, number(call.name(0))?)?.whole(state)).with("cache-control", "no-store"))
+    Ok(Response::ok(&row(state, number(call.path_param(0))?)?.whole(state)).with("cache-control", "no-store"))
 }
 
 /// The caller.
@@ -127,7 +127,7 @@ fn number_of(state: &State, id: &LicenseId) -> Option<u64> {
 
 /// Deletes a license and returns it as it was. Its number is looked up in the latest state, which is sure to have it.
 pub(super) async fn delete(call: &mut Call) -> Result {
-    let number = number(call.name(0))?;
+    let number = number(call.path_param(0))?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
     let before = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
@@ -173,7 +173,7 @@ pub(super) async fn by_password(call: &mut Call) -> Result {
     let limit = call.cx.limits.login_bytes;
     let body = call.body.read(&call.head, limit).await?;
     let members = schema::members(&call.head, &body)?;
-    let iam = call.name(0);
+    let iam = call.path_param(0);
     if iam != BUILT_IN {
         return Err(ApiError::NotFound { what: "identity provider", name: iam.to_owned() });
     }

@@ -11,7 +11,7 @@ use crate::api::response::Response;
 use crate::api::router::Result;
 
 /// Default page size, as documented by the product.
-const PAGE: u64 = 10;
+const DEFAULT_PAGE_SIZE: u64 = 10;
 
 #[derive(Debug, Serialize)]
 struct Usage {
@@ -50,7 +50,7 @@ struct Counts {
 pub(super) fn usage(call: &Call) -> Result {
     let state = &call.view().state;
     let offset = call.head.number("offset")?.unwrap_or(0);
-    let size = call.head.number("size")?.unwrap_or(PAGE).min(MAX_USERS as u64);
+    let size = call.head.number("size")?.unwrap_or(DEFAULT_PAGE_SIZE).min(MAX_USERS as u64);
     let page = offset..offset.saturating_add(size);
     let mut usage = Usage { users: Vec::new(), summary: Summary::default() };
     let people = state.accounts.users.iter().filter(|(_, user)| user.slave.is_none());

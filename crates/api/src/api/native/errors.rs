@@ -11,11 +11,11 @@ use quartermaster_replica::Unavailable;
 use serde_json::{Value, json};
 
 use super::schema::{Done, ErrorDetail, ErrorResponse, Timestamp};
-use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
+use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::refusal_messages::{self, Description, RefusalMessage};
 use crate::api::request::Head;
 use crate::api::response::Response;
-use crate::api::shown;
+use crate::api::truncate;
 use crate::auth::AuthError;
 
 struct ErrorMessage {
@@ -66,7 +66,7 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
         &ErrorResponse { error: ErrorDetail { code: code.into(), message, numbers, hint, done } },
     );
     response.headers.extend(headers);
-    complete_reply(head, error, response)
+    finish_error_response(head, error, response)
 }
 
 /// Returns a 409 for a read that this node cannot serve in its current state. Unlike a refusal, it is not journaled.
@@ -87,7 +87,7 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
         ApiError::Refused(refusal) => refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            let name = shown(name);
+            let name = truncate(name);
             let Description { status, message, hint, .. } = refusal_messages::describe_not_found(what, &name);
             describe(status, "not_found", message, hint).numbers(json!({"what": what, "name": name}))
         }
@@ -124,7 +124,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::UnknownPath => describe(
             StatusCode::NOT_FOUND,
             "unknown_path",
-            format!("path {} not found", shown(&head.shown_path())),
+            format!("path {} not found", truncate(&head.display_path())),
             "GET /api/v1/openapi.json lists every path",
         ),
         BadRequest::WrongMethod { allow } => describe(
@@ -140,7 +140,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::BadQuery { name, what } => describe(
             bad,
             "bad_query",
-            format!("invalid query parameter {name}: {}", shown(what)),
+            format!("invalid query parameter {name}: {}", truncate(what)),
             "correct or remove the parameter",
         )
         .numbers(json!({"parameter": name})),
@@ -176,7 +176,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::CutOff { what } => describe(
             bad,
             "cut_off",
-            format!("the request body is incomplete: {}", shown(what)),
+            format!("the request body is incomplete: {}", truncate(what)),
             "send the request again",
         )
         .with(CONNECTION, "close"),

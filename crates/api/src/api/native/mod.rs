@@ -30,7 +30,8 @@ const DRY_RUN: &str = "dry-run";
 /// The dialect of `/api/v1`.
 pub struct Native;
 
-static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.name(0))));
+static OPTIONS: Route =
+    router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.path_param(0))));
 
 impl Dialect for Native {
     const NAME: &'static str = "native";
@@ -59,12 +60,12 @@ impl Dialect for Native {
         as_of::is_asked(head) || (head.dry_run && handlers::replay::is_asked(head))
     }
 
-    async fn answer(call: &mut Call) -> Result {
+    async fn respond(call: &mut Call) -> Result {
         // The rare branches are boxed, so that they do not enlarge the future of every request.
         let response = if as_of::is_asked(&call.head) {
             Box::pin(as_of::answer(call)).await?
         } else if call.head.dry_run || handlers::replay::is_asked(&call.head) {
-            Box::pin(handlers::dry_run::answer(call)).await?
+            Box::pin(handlers::dry_run::respond(call)).await?
         } else {
             call.handle().await?
         };

@@ -11,7 +11,7 @@ use super::handlers::{
 };
 use super::schema;
 use crate::api::Needs;
-use crate::api::router::{Route, Router, Shape, later, now, one, one_or_lines, page};
+use crate::api::router::{Route, Router, Shape, async_route, one, one_or_lines, page, sync_route};
 
 const PUBLIC: Needs = Needs::Public;
 const AUTHENTICATED: Needs = Needs::Authenticated;
@@ -36,385 +36,391 @@ pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(ROUTES
 
 /// Every route.
 pub static ROUTES: &[Route] = &[
-    later("POST", "/api/v1/login", PUBLIC, |call| Box::pin(account::login(call)))
+    async_route("POST", "/api/v1/login", PUBLIC, |call| Box::pin(account::login(call)))
         .operation("login", "Exchange a user name and password for a token")
         .request(one::<schema::LoginRequest>())
         .response(one::<schema::LoginAnswer>()),
-    later("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
+    async_route("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
         .operation("logout", "Revoke the token used for this request"),
-    now("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
+    sync_route("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
         .operation("whoami", "Show the current user and their rights")
         .response(one::<schema::Identity>()),
-    now("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
+    sync_route("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
         .operation("listUsers", "List users")
         .response(page::<schema::User>())
         .query(&["limit", "after", "all", "search"]),
-    later("POST", "/api/v1/users", MANAGE_USERS, |call| Box::pin(account::create_user(call)))
+    async_route("POST", "/api/v1/users", MANAGE_USERS, |call| Box::pin(account::create_user(call)))
         .operation("createUser", "Create a user")
         .request(one::<schema::NewUser>())
         .response(one::<schema::User>())
         .statuses(CREATED),
-    now("GET", "/api/v1/users/{name}", AUTHENTICATED, account::get_user)
+    sync_route("GET", "/api/v1/users/{name}", AUTHENTICATED, account::get_user)
         .operation("getUser", "Show a user; all users can see themselves")
         .versioned()
         .response(one::<schema::User>()),
-    later("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
+    async_route("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
         .operation("editUser", "Change a user's roles, slave or disabled flag")
         .versioned()
         .request(one::<schema::UserChanges>())
         .response(one::<schema::User>()),
-    later("DELETE", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::delete_user(call)))
+    async_route("DELETE", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::delete_user(call)))
         .operation("deleteUser", "Delete a user and their tokens")
         .versioned(),
-    later("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
+    async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
         .operation("setPassword", "Set your own password, or another user's with the manage_users right")
         .request(one::<schema::NewPassword>()),
-    later("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
+    async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
         .operation("unlockUser", "Lift a user's lockouts and reset their failed logins on every node")
         .response(one::<schema::User>()),
-    now("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
+    sync_route("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
         .operation("getUserRights", "Show a user's rights and the equivalent vendor permissions")
         .response(one::<schema::Rights>()),
-    now("GET", "/api/v1/rights", AUTHENTICATED, user_group::list_rights)
+    sync_route("GET", "/api/v1/rights", AUTHENTICATED, user_group::list_rights)
         .operation("listRights", "List rights and the equivalent vendor permissions")
         .response(page::<schema::KnownRight>()),
-    now("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
+    sync_route("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
         .operation("listUserGroups", "List user groups without their members")
         .response(page::<schema::UserGroup>())
         .query(&["limit", "after", "all", "search"]),
-    now("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
+    sync_route("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
         .operation("getUserGroup", "Show a user group")
         .versioned()
         .response(one::<schema::UserGroup>()),
-    later("PUT", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::put(call)))
+    async_route("PUT", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::put(call)))
         .operation("putUserGroup", "Create or replace a user group")
         .versioned()
         .request(one::<schema::NewUserGroup>())
         .response(one::<schema::UserGroup>()),
-    later("PATCH", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::edit(call)))
+    async_route("PATCH", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::edit(call)))
         .operation("editUserGroup", "Add users to a group or remove them")
         .versioned()
         .request(one::<schema::UserGroupChanges>())
         .response(one::<schema::UserGroup>()),
-    later("DELETE", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::delete(call)))
+    async_route("DELETE", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::delete(call)))
         .operation("deleteUserGroup", "Delete a user group but keep its users")
         .versioned(),
-    now("GET", "/api/v1/roles", VIEW, account::list_roles)
+    sync_route("GET", "/api/v1/roles", VIEW, account::list_roles)
         .operation("listRoles", "List roles")
         .response(page::<schema::Role>())
         .query(&["limit", "after", "all"]),
-    now("GET", "/api/v1/roles/{name}", VIEW, account::get_role)
+    sync_route("GET", "/api/v1/roles/{name}", VIEW, account::get_role)
         .operation("getRole", "Show a role")
         .versioned()
         .response(one::<schema::Role>()),
-    later("PUT", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::put_role(call)))
+    async_route("PUT", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::put_role(call)))
         .operation("putRole", "Create or replace a role")
         .versioned()
         .request(one::<schema::RoleRights>())
         .response(one::<schema::Role>()),
-    later("DELETE", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::delete_role(call)))
+    async_route("DELETE", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::delete_role(call)))
         .operation("deleteRole", "Delete a role that is not in use")
         .versioned(),
-    now("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
+    sync_route("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
         .operation("listTokens", "List your own tokens, or all tokens with the manage_users right")
         .response(page::<schema::Token>())
         .query(&["limit", "after", "all", "user", "search"]),
-    later("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
+    async_route("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
         .operation("createToken", "Create an API token; it is shown only once")
         .request(one::<schema::NewToken>())
         .response(one::<schema::TokenAnswer>())
         .statuses(CREATED),
-    later("DELETE", "/api/v1/tokens/{id}", AUTHENTICATED, |call| Box::pin(account::delete_token(call)))
+    async_route("DELETE", "/api/v1/tokens/{id}", AUTHENTICATED, |call| Box::pin(account::delete_token(call)))
         .operation("deleteToken", "Revoke a token"),
-    now("GET", "/api/v1/keys", VIEW, license::list_keys)
+    sync_route("GET", "/api/v1/keys", VIEW, license::list_keys)
         .operation("listKeys", "List trusted issuer keys")
         .response(page::<schema::Key>())
         .query(&["limit", "after", "all"]),
-    later("POST", "/api/v1/keys", MANAGE_TRUST, |call| Box::pin(license::trust_key(call)))
+    async_route("POST", "/api/v1/keys", MANAGE_TRUST, |call| Box::pin(license::trust_key(call)))
         .operation("trustKey", "Trust an issuer's public key")
         .request(one::<schema::NewKey>())
         .response(one::<schema::Key>())
         .statuses(CREATED),
-    now("GET", "/api/v1/keys/{id}", VIEW, license::get_key)
+    sync_route("GET", "/api/v1/keys/{id}", VIEW, license::get_key)
         .operation("getKey", "Show an issuer key")
         .response(one::<schema::Key>()),
-    later("DELETE", "/api/v1/keys/{id}", MANAGE_TRUST, |call| Box::pin(license::distrust_key(call)))
+    async_route("DELETE", "/api/v1/keys/{id}", MANAGE_TRUST, |call| Box::pin(license::distrust_key(call)))
         .operation("distrustKey", "Stop trusting a key, which invalidates the licenses that it signed"),
-    now("GET", "/api/v1/licenses", VIEW, license::list_licenses)
+    sync_route("GET", "/api/v1/licenses", VIEW, license::list_licenses)
         .operation("listLicenses", "List installed licenses")
         .response(page::<schema::License>())
         .query(&["limit", "after", "all", "stack", "state", "search"]),
-    later("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
+    async_route("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .operation("installLicense", "Install a license, or only validate it with dry_run=true")
         .query(&["replay", "instead_of"])
         .request(Shape::License)
         .response(one::<schema::License>())
         .statuses(CREATED),
-    now("GET", "/api/v1/licenses/{id}", VIEW, license::get)
+    sync_route("GET", "/api/v1/licenses/{id}", VIEW, license::get)
         .operation("getLicense", "Show a license without its document")
         .response(one::<schema::License>()),
-    later("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
+    async_route("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
         .operation("removeLicense", "Remove a license")
         .query(&["replay"]),
-    later("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
+    async_route("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
         .operation(
             "revokeLicense",
             "Revoke a license permanently, even if it is not installed; series=true revokes all its issues",
         )
         .query(&["series", "replay"]),
-    now("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
+    sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
-    later("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
+    async_route("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
         .operation("grant", "Grant a built-in license, which needs no issuer")
         .request(one::<schema::GrantRequest>())
         .response(one::<schema::License>())
         .statuses(CREATED),
-    now("GET", "/api/v1/groups", VIEW, license::list_groups)
+    sync_route("GET", "/api/v1/groups", VIEW, license::list_groups)
         .operation("listGroups", "List license groups")
         .response(page::<schema::Group>()),
-    now("GET", "/api/v1/groups/{name}", VIEW, license::get_group)
+    sync_route("GET", "/api/v1/groups/{name}", VIEW, license::get_group)
         .operation("getGroup", "Show a license group")
         .response(one::<schema::Group>()),
-    later("POST", "/api/v1/groups/{name}/activate", EDIT_POOLS, |call| Box::pin(license::activate_group(call)))
+    async_route("POST", "/api/v1/groups/{name}/activate", EDIT_POOLS, |call| Box::pin(license::activate_group(call)))
         .operation("activateGroup", "Activate a license group")
         .response(one::<schema::Group>()),
-    now("GET", "/api/v1/stacks", VIEW, license::list_stacks)
+    sync_route("GET", "/api/v1/stacks", VIEW, license::list_stacks)
         .operation("listStacks", "List stacks")
         .response(page::<schema::Stack>())
         .query(&["limit", "after", "all"]),
-    now("GET", "/api/v1/stacks/{id}", VIEW, license::get_stack)
+    sync_route("GET", "/api/v1/stacks/{id}", VIEW, license::get_stack)
         .operation("getStack", "Show a stack")
         .response(one::<schema::Stack>()),
-    now("GET", "/api/v1/pools", VIEW, pool::list)
+    sync_route("GET", "/api/v1/pools", VIEW, pool::list)
         .operation("listPools", "List pools")
         .response(page::<schema::Pool>())
         .query(&["limit", "after", "all", "stack", "search", "sort"]),
-    later("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
+    async_route("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
         .operation("createPool", "Create a pool")
         .query(&["replay"])
         .request(one::<schema::NewPool>())
         .response(one::<schema::Pool>())
         .statuses(CREATED),
-    now("GET", "/api/v1/pools/{name}", VIEW, pool::get)
+    sync_route("GET", "/api/v1/pools/{name}", VIEW, pool::get)
         .operation("getPool", "Show a pool and today's usage by slave")
         .versioned()
         .response(one::<schema::Pool>())
         .query(&["slaves_after"])
         .quick(),
-    later("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
+    async_route("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
         .operation("editPool", "Change a pool; omitted fields are unchanged")
         .versioned()
         .query(&["replay"])
         .request(one::<schema::PoolChanges>())
         .response(one::<schema::Pool>())
         .quick(),
-    later("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
+    async_route("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
         .operation("deletePool", "Delete a pool")
         .versioned()
         .query(&["replay"]),
-    later("POST", "/api/v1/pools/{name}/slaves", EDIT_POOLS, |call| Box::pin(pool::move_slaves(call)))
+    async_route("POST", "/api/v1/pools/{name}/slaves", EDIT_POOLS, |call| Box::pin(pool::move_slaves(call)))
         .operation("moveSlaves", "Move slaves into a pool, removing them from their current pools")
         .query(&["replay"])
         .request(one::<schema::MovedSlaves>())
         .response(one::<schema::Pool>()),
-    now("GET", "/api/v1/slaves", VIEW, slave::list)
+    sync_route("GET", "/api/v1/slaves", VIEW, slave::list)
         .operation("listSlaves", "List slaves")
         .response(page::<schema::Slave>())
         .query(&["limit", "after", "all", "pool", "state", "search", "name", "sort"]),
-    now("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
+    sync_route("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
         .versioned()
         .response(one::<schema::Slave>())
         .quick(),
-    later("PATCH", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::edit(call)))
+    async_route("PATCH", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::edit(call)))
         .operation("editSlave", "Label a slave")
         .versioned()
         .request(one::<schema::SlaveChanges>())
         .response(one::<schema::Slave>()),
-    later("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
+    async_route("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
         .operation("forgetSlave", "Forget a retired slave")
         .versioned(),
-    now("GET", "/api/v1/sources", VIEW, source::list)
+    sync_route("GET", "/api/v1/sources", VIEW, source::list)
         .operation("listSources", "List the other license servers that agents monitor")
         .response(page::<schema::Source>())
         .query(&["limit", "after", "all", "search"]),
-    now("GET", "/api/v1/sources/{name}", VIEW, source::get)
+    sync_route("GET", "/api/v1/sources/{name}", VIEW, source::get)
         .operation("getSource", "Show a source with its licenses and meters")
         .response(one::<schema::Source>()),
-    later("DELETE", "/api/v1/sources/{name}", EDIT_POOLS, |call| Box::pin(source::forget(call)))
+    async_route("DELETE", "/api/v1/sources/{name}", EDIT_POOLS, |call| Box::pin(source::forget(call)))
         .operation("forgetSource", "Forget a source and its history"),
-    later("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
+    async_route("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
         .operation("reportSource", "Submit a reading of a source")
         .request(one::<schema::SourceReport>()),
-    now("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
+    sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())
         .query(&["from", "to", "meter"]),
-    now("GET", "/api/v1/source-licenses", VIEW, source::licenses)
+    sync_route("GET", "/api/v1/source-licenses", VIEW, source::licenses)
         .operation("listSourceLicenses", "List the distinct licenses of all sources with their usage")
         .response(page::<schema::WatchedLicense>())
         .query(&["limit", "after", "all"]),
-    now("GET", "/api/v1/messages", VIEW, slave::list_messages)
+    sync_route("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .operation("listMessages", "List active messages")
         .response(page::<schema::Message>())
         .query(&["limit", "after", "all", "category", "severity", "sort", "plain"]),
-    now("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
+    sync_route("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
         .operation("getMessage", "Show a message")
         .response(one::<schema::Message>())
         .query(&["plain"]),
-    later("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
+    async_route("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
         .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)")
         .request(one_or_lines::<schema::UsageRequest>())
         .response(one_or_lines::<schema::UsageAnswer>())
         .quick()
         .long(),
-    now("GET", "/api/v1/usage/days", VIEW, history::days)
+    sync_route("GET", "/api/v1/usage/days", VIEW, history::days)
         .operation("usageDays", "Show usage by license day and dimension")
         .response(one::<schema::UsageHistory>())
         .query(&["from", "to", "by", "limit", "name", "pool"]),
-    now("GET", "/api/v1/usage/top", VIEW, history::top)
+    sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
         .operation("usageTop", "Show a day's top users with their share, average, peak and usage a week earlier")
         .response(one::<schema::UsageTop>())
         .query(&["by", "day", "limit", "pool"]),
-    now("GET", "/api/v1/usage/hours", VIEW, history::hours)
+    sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
         .operation("usageHours", "Show the last 48 hours of usage by stack")
         .response(one::<schema::UsageHours>()),
-    now("GET", "/api/v1/usage/changes", VIEW, history::changes)
+    sync_route("GET", "/api/v1/usage/changes", VIEW, history::changes)
         .operation("usageChanges", "Show the largest changes in a day's usage compared with a week earlier")
         .response(one::<schema::UsageChanges>())
         .query(&["by", "day", "limit", "pool"]),
-    now("GET", "/api/v1/attention", VIEW, attention::get)
+    sync_route("GET", "/api/v1/attention", VIEW, attention::get)
         .operation("getAttention", "List the items that need attention, most urgent first, each with a next step")
         .response(one::<schema::Attention>()),
-    now("GET", "/api/v1/forecast", VIEW, forecast::get)
+    sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "Forecast when quotas, allowed warnings, seats and licenses will run out")
         .response(one::<schema::Forecast>()),
-    now("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
+    sync_route("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
         .operation("listSeatTypes", "List seat types with their licensed, held, reserved, borrowed and queued counts")
         .response(page::<schema::SeatType>())
         .query(&["limit", "after", "all"]),
-    now("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
+    sync_route("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
         .operation("getSeatType", "Show a seat type with its rules and reservations")
         .versioned()
         .response(one::<schema::SeatType>()),
-    later("PATCH", "/api/v1/seats/{type}", MANAGE_SEATS, |call| Box::pin(seat::set_rules(call)))
+    async_route("PATCH", "/api/v1/seats/{type}", MANAGE_SEATS, |call| Box::pin(seat::set_rules(call)))
         .operation("setSeatRules", "Change a seat type's access rules and limits; omitted fields are unchanged")
         .versioned()
         .request(one::<schema::SeatRulesChanges>())
         .response(one::<schema::SeatType>()),
-    later("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
+    async_route("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
         .operation("reserveSeats", "Reserve seats for user:NAME or group:NAME; 0 removes the reservation")
         .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
-    now("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
+    sync_route("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
         .operation("listSeatLine", "List a seat type's queue in order; without the view right, only your own entries")
         .response(page::<schema::Seat>())
         .query(&["limit", "after", "all"]),
-    now("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
+    sync_route("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
         .operation("seatDays", "Show a seat type's daily usage, peaks and denials")
         .response(page::<schema::SeatDay>())
         .query(&["from", "to"]),
-    now("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
+    sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
         .operation("listSessions", "List sessions and queue entries; without the view right, only your own")
         .response(page::<schema::Seat>())
         .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
-    later("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
+    async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
         .operation("checkout", "Take a seat and workers, or join the queue; returns 202 while queued")
         .request(one::<schema::CheckoutRequest>())
         .response(one::<schema::SeatAnswer>())
         .quick()
         .long()
         .statuses(&[StatusCode::CREATED, StatusCode::ACCEPTED]),
-    now("GET", "/api/v1/sessions/{id}", AUTHENTICATED, session::get)
+    sync_route("GET", "/api/v1/sessions/{id}", AUTHENTICATED, session::get)
         .operation("getSession", "Show a session or a queue entry")
         .response(one::<schema::Seat>())
         .quick(),
-    later("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
+    async_route("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
         .operation("returnSession", "Return your seat, or leave the queue")
         .quick(),
-    later("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
+    async_route("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
         .operation("beatSession", "Renew your session, or renew your queue entry and wait for a seat")
         .request(one::<schema::BeatRequest>())
         .response(one::<schema::Seat>())
         .quick()
         .long(),
-    later("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
+    async_route("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
         .operation("claimSession", "Replace your session's token with a new one")
         .response(one::<schema::SeatAnswer>())
         .quick()
         .statuses(CREATED),
-    later("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
+    async_route("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
         .operation("borrowSession", "Borrow your seat for offline use until a fixed time, and get a signed proof")
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
-    now("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
+    sync_route("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
         .operation("proveSession", "Prove to a vendor's program that your seat is held under its licenses")
         .response(one::<schema::SeatProof>())
         .query(&["nonce"]),
-    later("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
+    async_route("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
         .operation("releaseSession", "Release another user's seat or queue entry")
         .request(one::<schema::ReleaseRequest>()),
-    now("GET", "/api/v1/settings", VIEW, settings::get)
+    sync_route("GET", "/api/v1/settings", VIEW, settings::get)
         .operation("getSettings", "Show the cluster's settings")
         .versioned()
         .response(one::<schema::Settings>()),
-    later("PATCH", "/api/v1/settings", MANAGE_CLUSTER, |call| Box::pin(settings::change(call)))
+    async_route("PATCH", "/api/v1/settings", MANAGE_CLUSTER, |call| Box::pin(settings::change(call)))
         .operation("changeSettings", "Change the cluster's settings; omitted fields are unchanged")
         .versioned()
         .request(one::<schema::SettingsChanges>())
         .response(one::<schema::Settings>()),
-    later("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
+    async_route("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
         .operation("setPolicy", "Set a policy for a case in which a vendor's product and documentation differ")
         .versioned()
         .request(one::<schema::NewChoice>())
         .response(one::<schema::Settings>()),
-    later("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
+    async_route("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
         .operation("trueUpReport", "Download a signed report of entitlements and usage for a period")
         .response(Shape::Archive)
         .query(&["from", "to", "person", "anonymous", "short_excerpt"])
         .long(),
-    later("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
+    async_route("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
         .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text rights")
         .response(Shape::Archive)
         .long(),
-    later("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))
+    async_route("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))
         .operation("savedBackup", "Record that a backup was saved and verified")
         .request(one::<schema::SavedBackup>()),
-    now("GET", "/api/v1/cluster", VIEW, cluster::get)
+    sync_route("GET", "/api/v1/cluster", VIEW, cluster::get)
         .operation("getCluster", "Show the cluster, its members and this node's progress")
         .response(one::<schema::Cluster>()),
-    later("POST", "/api/v1/cluster/tickets", MANAGE_CLUSTER, |call| Box::pin(cluster::create_ticket(call)))
+    async_route("POST", "/api/v1/cluster/tickets", MANAGE_CLUSTER, |call| Box::pin(cluster::create_ticket(call)))
         .operation("createTicket", "Create a single-use ticket for joining the cluster")
         .request(one::<schema::NewTicket>())
         .response(one::<schema::Ticket>())
         .statuses(CREATED),
-    later("DELETE", "/api/v1/cluster/tickets/{node}", MANAGE_CLUSTER, |call| Box::pin(cluster::revoke_ticket(call)))
-        .operation("revokeTicket", "Revoke an unused ticket"),
-    later("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| Box::pin(cluster::promote(call)))
-        .operation("promote", "Promote a caught-up learner to a voter")
-        .response(one::<schema::Cluster>()),
-    later("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
+    async_route("DELETE", "/api/v1/cluster/tickets/{node}", MANAGE_CLUSTER, |call| {
+        Box::pin(cluster::revoke_ticket(call))
+    })
+    .operation("revokeTicket", "Revoke an unused ticket"),
+    async_route("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| {
+        Box::pin(cluster::promote(call))
+    })
+    .operation("promote", "Promote a caught-up learner to a voter")
+    .response(one::<schema::Cluster>()),
+    async_route("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
         .operation("updateMember", "Change a member's addresses; omitted fields are unchanged")
         .request(one::<schema::MemberAddresses>())
         .response(one::<schema::Cluster>()),
-    later("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::remove_member(call)))
-        .operation("removeMember", "Remove a member permanently; its id is never used again"),
-    later("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
+    async_route("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| {
+        Box::pin(cluster::remove_member(call))
+    })
+    .operation("removeMember", "Remove a member permanently; its id is never used again"),
+    async_route("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
         .operation("transferLeader", "Transfer leadership to a voter")
         .request(one::<schema::NewLeader>())
         .response(one::<schema::Cluster>()),
-    later("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
+    async_route("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
         .operation(
             "upgradeRules",
             "Adopt the newest rules version that all members support; older builds can no longer join",
         )
         .response(one::<schema::Cluster>()),
-    later("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
+    async_route("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
         .operation("setTime", "Set cluster time from the clocks of a majority of nodes")
         .response(one::<schema::Cluster>()),
-    later("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
+    async_route("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
         .operation(
             "listJournal",
             "List journal records in order; wait_ms waits for the next record, and before pages backwards",
@@ -425,29 +431,29 @@ pub static ROUTES: &[Route] = &[
             "audit", "brief", "search",
         ])
         .long(),
-    now("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)
+    sync_route("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)
         .operation("signPosition", "Get the current journal position, signed by this node")
         .response(one::<schema::SignedPosition>()),
-    later("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
+    async_route("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
         .operation("journalChain", "Recompute the audit chain up to a position, for comparison with a signed position")
         .response(one::<schema::JournalChain>())
         .query(&["seq"])
         .long(),
-    later("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
+    async_route("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
         .operation("journalDigest", "Show the journal's digest at a position")
         .response(one::<schema::Digest>())
         .query(&["seq"]),
-    later("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
+    async_route("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
         .operation("verifyChecksums", "Verify the checksums of the next batch of this node's files")
         .response(one::<schema::Checksums>())
         .query(&["after"])
         .long(),
-    later("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
+    async_route("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
         .operation("getRecord", "Show a journal record")
         .response(one::<schema::JournalRecord>())
         .query(&["explain", "plain"])
         .long(),
-    now("GET", "/api/v1/openapi.json", AUTHENTICATED, openapi)
+    sync_route("GET", "/api/v1/openapi.json", AUTHENTICATED, openapi)
         .operation("openapi", "Get this OpenAPI document")
         .response(Shape::OpenApi),
 ];

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use super::handlers::SERVER_ID;
 use super::schema::{MEDIA, MISSING};
-use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
+use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::request::Head;
 use crate::api::response::Response;
-use crate::api::{refusal_messages, shown};
+use crate::api::{refusal_messages, truncate};
 use crate::auth::AuthError;
 
 #[derive(Debug, Serialize)]
@@ -47,7 +47,7 @@ fn with_more(status: StatusCode, code: &'static str, message: impl Into<String>,
 
 /// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
-    complete_reply(head, api_error, describe(api_error))
+    finish_error_response(head, api_error, describe(api_error))
 }
 
 fn describe(api_error: &ApiError) -> Response {
@@ -57,7 +57,7 @@ fn describe(api_error: &ApiError) -> Response {
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
-            error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", format!("{what} {} not found", shown(name)))
+            error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", format!("{what} {} not found", truncate(name)))
         }
         ApiError::License(problem) => error(StatusCode::BAD_REQUEST, "INVALID_ARGUMENT", problem.to_string()),
         ApiError::TooLate { .. } => error(
@@ -82,12 +82,12 @@ fn bad_request(bad_request: &BadRequest) -> Response {
         BadRequest::BadQuery { name, what } if what == MISSING => {
             bad("REQUIRED_ARGUMENT_MISSING", format!("{name} is required"))
         }
-        BadRequest::BadQuery { name, what } => bad("INVALID_ARGUMENT", format!("{name}: {}", shown(what))),
+        BadRequest::BadQuery { name, what } => bad("INVALID_ARGUMENT", format!("{name}: {}", truncate(what))),
         BadRequest::BadHeader { name: "Accept", what } => {
             error(StatusCode::NOT_ACCEPTABLE, "MEDIA_TYPE_NOT_ACCEPTABLE", what.clone())
         }
         BadRequest::BadHeader { name, what } => bad("INVALID_ARGUMENT", format!("header {name}: {what}")),
-        BadRequest::BadBody { what } => bad("INVALID_REQUEST_FORMAT", shown(what)),
+        BadRequest::BadBody { what } => bad("INVALID_REQUEST_FORMAT", truncate(what)),
         BadRequest::TooDeep { limit } => {
             bad("INVALID_REQUEST_FORMAT", format!("the request body is nested more than {limit} levels deep"))
         }
@@ -102,7 +102,7 @@ fn bad_request(bad_request: &BadRequest) -> Response {
                 .with("connection", "close")
         }
         BadRequest::CutOff { what } => {
-            bad("INVALID_REQUEST_FORMAT", format!("the request body is incomplete: {}", shown(what)))
+            bad("INVALID_REQUEST_FORMAT", format!("the request body is incomplete: {}", truncate(what)))
                 .with("connection", "close")
         }
         BadRequest::Compressed => unsupported("compressed request bodies are not supported"),
@@ -180,9 +180,9 @@ fn about_licenses(refusal: &Refusal) -> Option<Value> {
         | Refusal::SeatsPerAddress { seat_type, .. }
         | Refusal::ConcurrentUsers { seat_type, .. }
         | Refusal::LegalHolds { seat_type, .. }
-        | Refusal::AuditThreshold { seat_type, .. } => Some(json!({"requestedLicense": shown(seat_type)})),
+        | Refusal::AuditThreshold { seat_type, .. } => Some(json!({"requestedLicense": truncate(seat_type)})),
         Refusal::NoWorkersLeft { seat_type, asked, free, .. } => Some(json!({
-            "requestedLicense": shown(seat_type), "requestedWorkers": asked, "availableWorkers": free,
+            "requestedLicense": truncate(seat_type), "requestedWorkers": asked, "availableWorkers": free,
         })),
         _other => None,
     }

@@ -32,7 +32,7 @@ pub(super) fn list(call: &Call) -> Result {
 
 /// One function.
 pub(super) fn get(call: &Call) -> Result {
-    let job = find(call, call.name(0))?;
+    let job = find(call, call.path_param(0))?;
     Ok(render(StatusCode::OK, Media::accepted(&call.head)?, &status(job, &call.view().state)))
 }
 
@@ -85,7 +85,7 @@ pub(super) async fn stop(call: &mut Call) -> Result {
 }
 
 async fn cancel(call: &mut Call) -> Result<()> {
-    let key = call.name(0).to_owned();
+    let key = call.path_param(0).to_owned();
     let refused = |refusal: &Refusal| matches!(refusal, Refusal::NoSuchJob { .. } | Refusal::NotYourSeat { .. });
     match call.submit(Command::Job(JobCommand::Cancel { key: key.as_str().into() }), b"").await {
         Ok(_) => Ok(()),

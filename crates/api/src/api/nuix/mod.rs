@@ -50,7 +50,7 @@ impl Dialect for Nuix {
     }
 
     /// Handles a request, which also renews the caller's seat.
-    async fn answer(call: &mut Call) -> Result {
+    async fn respond(call: &mut Call) -> Result {
         schema::Media::accepted(&call.head)?;
         let response = call.handle().await?;
         if call.caller.is_some() {

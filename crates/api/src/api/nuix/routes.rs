@@ -4,24 +4,28 @@ use std::sync::LazyLock;
 
 use super::{handlers, jobs, session};
 use crate::api::Needs;
-use crate::api::router::{Route, Router, later, now};
+use crate::api::router::{Route, Router, async_route, sync_route};
 
 /// Every route, under each of [`BASES`]. The route that starts a function is our addition: the product's own functions
 /// work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
-    later("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
-    later("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
+    async_route("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
+    async_route("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
     // A forced logout waits for the session's jobs.
-    later("DELETE", "/svc/authenticatedUsers/{username}", Needs::Authenticated, |call| Box::pin(session::logout(call)))
-        .long(),
-    later("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))),
-    now("GET", "/svc/system/health", Needs::Public, handlers::health),
-    later("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))),
-    now("GET", "/svc/asyncFunctions", Needs::Job, jobs::list),
-    now("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get),
-    later("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call))),
-    later("PUT", "/svc/asyncFunctions/{key}/status", Needs::Authenticated, |call| Box::pin(jobs::set_status(call))),
-    now("GET", "/svc/asyncFunctionsQueue", Needs::Job, jobs::queue),
+    async_route("DELETE", "/svc/authenticatedUsers/{username}", Needs::Authenticated, |call| {
+        Box::pin(session::logout(call))
+    })
+    .long(),
+    async_route("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))),
+    sync_route("GET", "/svc/system/health", Needs::Public, handlers::health),
+    async_route("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))),
+    sync_route("GET", "/svc/asyncFunctions", Needs::Job, jobs::list),
+    sync_route("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get),
+    async_route("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call))),
+    async_route("PUT", "/svc/asyncFunctions/{key}/status", Needs::Authenticated, |call| {
+        Box::pin(jobs::set_status(call))
+    }),
+    sync_route("GET", "/svc/asyncFunctionsQueue", Needs::Job, jobs::queue),
 ];
 
 pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 1));

@@ -31,7 +31,7 @@ const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
 /// Shortest time between two checks while it waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum number of workers that a client can request: the product reads a signed 32-bit number.
-const WORKERS: u64 = i32::MAX as u64;
+const MAX_WORKERS: u64 = i32::MAX as u64;
 
 /// The parameters of a login.
 struct LoginRequest {
@@ -54,7 +54,7 @@ impl LoginRequest {
             username: members.required("username")?,
             password: members.required("password")?,
             seat_type: seat_type.map(Name::from),
-            workers: members.number("workers", WORKERS)?,
+            workers: members.number("workers", MAX_WORKERS)?,
         })
     }
 }
@@ -124,7 +124,7 @@ pub(super) async fn logout(call: &mut Call) -> Result {
     let ignore_done = call.head.param("ignoreCompleted").is_none() || call.head.flag("ignoreCompleted")?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
-    if &*call.caller().actor.user != call.name(0) {
+    if &*call.caller().actor.user != call.path_param(0) {
         return Err(AuthError::Forbidden { needs: Right::ManageSeats }.into());
     }
     let session = own_session(call)?;

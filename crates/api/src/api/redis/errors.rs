@@ -8,10 +8,10 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_replica::Unavailable;
 use serde_json::json;
 
-use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
+use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::request::Head;
 use crate::api::response::Response;
-use crate::api::{refusal_messages, shown};
+use crate::api::{refusal_messages, truncate};
 use crate::auth::AuthError;
 
 struct ErrorBody {
@@ -31,7 +31,7 @@ pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     }
     let mut response = Response::json(status, &body);
     response.headers.extend(headers);
-    complete_reply(head, api_error, response)
+    finish_error_response(head, api_error, response)
 }
 
 fn error(status: StatusCode, code: &'static str, description: impl Into<String>) -> ErrorBody {
@@ -72,7 +72,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
         BadRequest::UnknownPath => {
-            error(StatusCode::NOT_FOUND, "unknown_uri", format!("path {} not found", shown(&head.shown_path())))
+            error(StatusCode::NOT_FOUND, "unknown_uri", format!("path {} not found", truncate(&head.display_path())))
         }
         BadRequest::WrongMethod { allow } => error(
             StatusCode::METHOD_NOT_ALLOWED,
@@ -81,7 +81,9 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         )
         .with(ALLOW, allow),
         BadRequest::NotUtf8 => error(bad, "bad_request", "the path or query is not valid UTF-8"),
-        BadRequest::BadQuery { name, what } => error(bad, "bad_request", format!("parameter {name}: {}", shown(what))),
+        BadRequest::BadQuery { name, what } => {
+            error(bad, "bad_request", format!("parameter {name}: {}", truncate(what)))
+        }
         BadRequest::BadHeader { name, what } => error(bad, "bad_request", format!("header {name}: {what}")),
         BadRequest::BadBody { what } => error(bad, "bad_request", what.clone()),
         BadRequest::TooDeep { limit } => {
@@ -96,7 +98,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::TooSlow => error(StatusCode::REQUEST_TIMEOUT, "too_slow", "timed out reading the request body")
             .with(CONNECTION, "close"),
         BadRequest::CutOff { what } => {
-            error(bad, "bad_request", format!("the request body is incomplete: {}", shown(what)))
+            error(bad, "bad_request", format!("the request body is incomplete: {}", truncate(what)))
                 .with(CONNECTION, "close")
         }
         BadRequest::Compressed => {

@@ -28,7 +28,7 @@ use crate::api::router::Result;
 /// The largest number that clients can read.
 const MAX_NUMBER: u64 = u32::MAX as u64;
 /// Maximum body size on endpoints that take none.
-const STRAY_BYTES: usize = 8 << 10;
+const MAX_STRAY_BYTES: usize = 8 << 10;
 
 /// Replaces the license in force, and counts the result in the metrics.
 pub(super) async fn put(call: &mut Call) -> Result {
@@ -83,7 +83,7 @@ async fn in_use(view: &View) -> Result<InUse> {
 }
 
 pub(super) async fn get(call: &mut Call) -> Result {
-    call.body.read(&call.head, STRAY_BYTES).await?;
+    call.body.read(&call.head, MAX_STRAY_BYTES).await?;
     let state = &call.view().state;
     let license = in_force::in_force(state, Format::Redis);
     let license = license.ok_or(ApiError::NotFound { what: "license", name: String::new() })?;

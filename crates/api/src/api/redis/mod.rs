@@ -14,18 +14,18 @@ use quartermaster_core::domain::account::user::Right;
 use super::error::ApiError;
 use super::request::Head;
 use super::response::Response;
-use super::router::{self, Route, Router, Template, later};
+use super::router::{self, Route, Router, Template, async_route};
 use super::{Dialect, Needs};
 
 /// The dialect.
 pub struct Redis;
 
 const fn get(path: &'static str) -> Route {
-    later("GET", path, Needs::Right(Right::View), |call| Box::pin(handlers::get(call))).permission("view_license")
+    async_route("GET", path, Needs::Right(Right::View), |call| Box::pin(handlers::get(call))).permission("view_license")
 }
 
 const fn put(path: &'static str) -> Route {
-    later("PUT", path, Needs::Right(Right::InstallLicenses), |call| Box::pin(handlers::put(call)))
+    async_route("PUT", path, Needs::Right(Right::InstallLicenses), |call| Box::pin(handlers::put(call)))
         .permission("install_new_license")
         .query(&["dry_run"])
 }
@@ -35,7 +35,8 @@ pub static ROUTES: [Route; 4] = [get("/v1/license"), put("/v1/license"), get("/l
 
 static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 0));
 
-static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.name(0))));
+static OPTIONS: Route =
+    router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.path_param(0))));
 
 impl Dialect for Redis {
     const NAME: &'static str = "redis";

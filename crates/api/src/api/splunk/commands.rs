@@ -4,7 +4,7 @@ use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_types::quantity;
 
-use super::params::{Args, shown, wrong};
+use super::params::{Args, truncate, wrong};
 use crate::api::error::ApiError;
 
 /// The command that creates a pool (`POST licenser/pools`). Without `slaves`, the pool has no members yet.
@@ -44,7 +44,7 @@ fn quota(text: &str) -> Result<Quota, ApiError> {
     quantity::bytes(text).map(Quota::Bytes).map_err(|_why| {
         wrong(format!(
             "quota must be MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".",
-            shown(text)
+            truncate(text)
         ))
     })
 }

@@ -10,7 +10,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Unavailable;
 
-use super::params::{Mode, shown};
+use super::params::{Mode, truncate};
 use super::render::{self, json, xml};
 use super::{refusal, routes, session};
 use crate::api::error::{ApiError, BadRequest};
@@ -51,8 +51,8 @@ pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
     let status = error.status;
     if status.is_server_error() {
         tracing::error!(
-            request = head.shown_id(),
-            path = %head.shown_path(),
+            request = head.id_text(),
+            path = %head.display_path(),
             message = error.text,
             "request failed"
         );
@@ -89,7 +89,7 @@ fn failed_login(status: StatusCode) -> ErrorBody {
 
 /// The message of a method that needs a name in the path.
 pub(super) fn no_target(head: &Head) -> String {
-    format!("Cannot perform action \"{}\" without a target name to act on.", shown(head.method.as_str()))
+    format!("Cannot perform action \"{}\" without a target name to act on.", truncate(head.method.as_str()))
 }
 
 /// The message for the name of a license file where the node has no license folder.
@@ -97,7 +97,7 @@ pub(super) fn no_license_folder(name: &str) -> String {
     format!(
         "{}: failed to add because: this node does not read license files, since license_folder is not set. Send \
              the license as payload.",
-        shown(name)
+        truncate(name)
     )
 }
 
@@ -116,7 +116,7 @@ pub(super) fn no_license_file(name: &str) -> String {
     format!(
         "{}: failed to add because: the file cannot be read. Send the license as payload, or name a file in this node's \
              license folder.",
-        shown(name)
+        truncate(name)
     )
 }
 
@@ -146,7 +146,7 @@ pub(super) fn forbidden(needs: Right) -> ErrorBody {
 
 /// The error for an entry that does not exist.
 pub(super) fn missing(name: &str) -> ErrorBody {
-    error(StatusCode::NOT_FOUND, format!("Could not find object id={}", shown(name)))
+    error(StatusCode::NOT_FOUND, format!("Could not find object id={}", truncate(name)))
 }
 
 fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
@@ -158,8 +158,8 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed").with(ALLOW, allow.as_str())
         }
         BadRequest::NotUtf8 => error(bad, "The path or query is not valid UTF-8."),
-        BadRequest::BadQuery { name, what } => error(bad, format!("Argument \"{name}\": {}.", shown(what))),
-        BadRequest::BadHeader { name, what } => error(bad, format!("Header {name}: {}.", shown(what))),
+        BadRequest::BadQuery { name, what } => error(bad, format!("Argument \"{name}\": {}.", truncate(what))),
+        BadRequest::BadHeader { name, what } => error(bad, format!("Header {name}: {}.", truncate(what))),
         BadRequest::BadBody { what } => error(bad, what.as_str()),
         BadRequest::TooDeep { limit } => {
             error(bad, format!("The request body is nested more than {limit} levels deep."))
@@ -172,7 +172,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             error(StatusCode::REQUEST_TIMEOUT, "Timed out reading the request body.").with(CONNECTION, "close")
         }
         BadRequest::CutOff { what } => {
-            error(bad, format!("The request body is incomplete: {}.", shown(what))).with(CONNECTION, "close")
+            error(bad, format!("The request body is incomplete: {}.", truncate(what))).with(CONNECTION, "close")
         }
         BadRequest::Compressed => {
             error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed request bodies are not supported.")

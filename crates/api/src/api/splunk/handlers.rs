@@ -64,7 +64,7 @@ async fn read(call: &Call, args: &Args, mode: Mode) -> Result {
     }
     let state = &call.view().state;
     let context = RenderContext::new(state, collection, call.caller());
-    let name = call.name(0);
+    let name = call.path_param(0);
     let found = || context.find(name).ok_or_else(|| missing(name));
     let mut entry = match endpoint(call.route).action {
         Action::New => Some(context.blank()),
@@ -81,7 +81,7 @@ async fn read(call: &Call, args: &Args, mode: Mode) -> Result {
 }
 
 async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
-    let name = &*call.name(0).to_owned();
+    let name = &*call.path_param(0).to_owned();
     let check = |takes: &[Arg]| args.check(takes);
     let takes = endpoint(call.route).takes;
     match endpoint(call.route).action {

@@ -24,8 +24,8 @@ pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, Not
         NotThere
     })?;
     let about = fstat(&file).map_err(|_io| NotThere)?;
-    let fits = usize::try_from(about.st_size).is_ok_and(|bytes| bytes <= most);
-    if FileType::from_raw_mode(about.st_mode) != FileType::RegularFile || !fits {
+    let is_small_enough = usize::try_from(about.st_size).is_ok_and(|bytes| bytes <= most);
+    if FileType::from_raw_mode(about.st_mode) != FileType::RegularFile || !is_small_enough {
         return Err(NotThere);
     }
     let mut bytes = Vec::new();

@@ -11,9 +11,9 @@ use crate::api::error::{ApiError, BadRequest};
 use crate::api::request::{Head, split_query};
 
 /// Maximum number of arguments of a request.
-const ARGUMENTS: usize = 200;
+const MAX_ARGUMENTS: usize = 200;
 /// Maximum length of client input that a message quotes.
-const SHOWN_CHARS: usize = 100;
+const MAX_QUOTED_CHARS: usize = 100;
 
 /// The format of a response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,8 +57,8 @@ pub(super) fn wrong(what: impl Into<String>) -> ApiError {
 /// sent one.
 fn pairs(body: &[u8]) -> Result<Vec<(String, String)>, ApiError> {
     let count = body.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).count();
-    if count > ARGUMENTS {
-        return Err(wrong(format!("Too many arguments: {count}; the limit is {ARGUMENTS}.")));
+    if count > MAX_ARGUMENTS {
+        return Err(wrong(format!("Too many arguments: {count}; the limit is {MAX_ARGUMENTS}.")));
     }
     let text = std::str::from_utf8(body).ok().and_then(|text| split_query(text.trim_ascii()));
     text.ok_or_else(|| wrong("The form is not valid UTF-8."))
@@ -112,7 +112,7 @@ impl Args {
         match self.one("output_mode")? {
             None => Ok(Mode::Xml),
             Some(name) => {
-                Mode::named(name).ok_or_else(|| wrong(format!("Invalid output mode specified ({}).", shown(name))))
+                Mode::named(name).ok_or_else(|| wrong(format!("Invalid output mode specified ({}).", truncate(name))))
             }
         }
     }
@@ -144,7 +144,7 @@ impl Args {
         match value.to_ascii_lowercase().as_str() {
             "1" | "true" | "t" | "yes" | "on" => Ok(Some(true)),
             "0" | "false" | "f" | "no" | "off" => Ok(Some(false)),
-            _ => Err(wrong(format!("Argument \"{name}\" must be a Boolean (1 or 0), not \"{}\".", shown(value)))),
+            _ => Err(wrong(format!("Argument \"{name}\" must be a Boolean (1 or 0), not \"{}\".", truncate(value)))),
         }
     }
 
@@ -154,8 +154,8 @@ impl Args {
     /// # Errors
     /// With the first argument that is unknown, or all that are missing.
     pub(super) fn check(&self, takes: &[Arg]) -> Result<(), ApiError> {
-        if self.pairs.len() > ARGUMENTS {
-            return Err(wrong(format!("Too many arguments: {}; the limit is {ARGUMENTS}.", self.pairs.len())));
+        if self.pairs.len() > MAX_ARGUMENTS {
+            return Err(wrong(format!("Too many arguments: {}; the limit is {MAX_ARGUMENTS}.", self.pairs.len())));
         }
         let known = |name: &str| {
             name.starts_with('_')
@@ -164,7 +164,7 @@ impl Args {
                 || takes.iter().any(|arg| arg.name == name)
         };
         if let Some((name, _)) = self.pairs.iter().find(|(name, _)| !known(name)) {
-            return Err(wrong(format!("Argument \"{}\" is not supported by this handler.", shown(name))));
+            return Err(wrong(format!("Argument \"{}\" is not supported by this handler.", truncate(name))));
         }
         let given = |name: &str| self.pairs.iter().any(|(key, value)| key == name && !value.is_empty());
         let missing: Vec<&str> =
@@ -190,6 +190,6 @@ impl Args {
 }
 
 /// Shortens a client's text for a message, and removes control characters.
-pub(super) fn shown(word: &str) -> String {
-    word.chars().take(SHOWN_CHARS).filter(|letter| !letter.is_control()).collect()
+pub(super) fn truncate(word: &str) -> String {
+    word.chars().take(MAX_QUOTED_CHARS).filter(|letter| !letter.is_control()).collect()
 }

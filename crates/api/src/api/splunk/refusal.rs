@@ -8,7 +8,7 @@ use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::refusal::Refusal;
 
 use super::errors::{ErrorBody, error, forbidden, missing};
-use super::params::shown;
+use super::params::truncate;
 use crate::api::refusal_messages;
 
 fn bad(text: impl Into<String>) -> ErrorBody {
@@ -36,10 +36,10 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         )),
         Refusal::LicenseExpired { expired } => bad(format!("failed to add because: the license expired at {expired}")),
         Refusal::NoSuchKey { key } => {
-            bad(format!("failed to add because: it is signed by a key that is not trusted here: {}", shown(key)))
+            bad(format!("failed to add because: it is signed by a key that is not trusted here: {}", truncate(key)))
         }
         Refusal::KeyDistrusted { key, since } => {
-            bad(format!("failed to add because: key {} has not been trusted since {since}", shown(key)))
+            bad(format!("failed to add because: key {} has not been trusted since {since}", truncate(key)))
         }
         Refusal::LicenseRevoked { license } => bad(format!(
             "failed to add because: license {} was permanently revoked. Ask the issuer for a new one.",
@@ -57,30 +57,30 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         }
         Refusal::OtherCluster { license, cluster } => bad(format!(
             "failed to add because: the license is for cluster {}, but this is cluster {}",
-            shown(license),
-            shown(cluster)
+            truncate(license),
+            truncate(cluster)
         )),
         Refusal::TrialUsed => bad("This cluster has already used its trial. Install a license."),
         Refusal::BadStack { stack, group } => {
-            bad(format!("failed to add because: stack {} cannot be in group {}", shown(stack), shown(group)))
+            bad(format!("failed to add because: stack {} cannot be in group {}", truncate(stack), truncate(group)))
         }
         Refusal::LastLicenseOfActiveGroup { group } => bad(format!(
             "Cannot delete the last license of the active group {}: activate another group first.",
-            shown(group)
+            truncate(group)
         )),
         Refusal::GroupUnavailable { group } => bad(format!(
             "Cannot activate group {}: it has no license, or is a trial that has been deactivated. Install a license for it first.",
-            shown(group)
+            truncate(group)
         )),
         Refusal::NoSuchStack { stack } => {
-            bad(format!("Stack {} not found. Install a license for it first, or see licenser/stacks.", shown(stack)))
+            bad(format!("Stack {} not found. Install a license for it first, or see licenser/stacks.", truncate(stack)))
         }
-        Refusal::PoolExists { pool } => conflict(format!("An object with name={} already exists", shown(pool))),
-        Refusal::PoolIsFixed { pool: _, stack } => bad(format!("Can't edit a pool in stack: {}", shown(stack))),
-        Refusal::StackNotPoolable { stack } => bad(format!("Can't create a pool in stack: {}", shown(stack))),
+        Refusal::PoolExists { pool } => conflict(format!("An object with name={} already exists", truncate(pool))),
+        Refusal::PoolIsFixed { pool: _, stack } => bad(format!("Can't edit a pool in stack: {}", truncate(stack))),
+        Refusal::StackNotPoolable { stack } => bad(format!("Can't create a pool in stack: {}", truncate(stack))),
         Refusal::MaxPoolExists { pool } => bad(format!(
             "Pool {} already has the quota MAX, and a stack can have only one such pool. Specify a number of bytes.",
-            shown(pool)
+            truncate(pool)
         )),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => bad(format!(
             "quota of {asked_bytes} bytes exceeds the {free_bytes} bytes left in the stack. Shrink or delete another \
@@ -88,16 +88,16 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         )),
         Refusal::CatchAllExists { pool } => bad(format!(
             "Pool {} already accepts all slaves (*). List the slaves by name, or remove * from that pool first.",
-            shown(pool)
+            truncate(pool)
         )),
         Refusal::SlaveInOtherPool { slave, pool } => bad(format!(
             "Slave {} already belongs to pool {}. Remove it from that pool first.",
-            shown(slave),
-            shown(pool)
+            truncate(slave),
+            truncate(pool)
         )),
         Refusal::BadName { what, name } => bad(format!(
             "\"{}\" is not a valid {what} name: use 1 to 100 characters without slashes or control characters.",
-            shown(name)
+            truncate(name)
         )),
         Refusal::OutOfRange { what, asked, least, most } => {
             bad(format!("{what} must be between {least} and {most}, not {asked}."))
@@ -106,7 +106,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         Refusal::CredentialStale => error(StatusCode::UNAUTHORIZED, "call not properly authenticated"),
         Refusal::IdempotencyMismatch { key } => error(
             StatusCode::UNPROCESSABLE_ENTITY,
-            format!("Idempotency-Key {} was already used for a different request.", shown(key)),
+            format!("Idempotency-Key {} was already used for a different request.", truncate(key)),
         ),
         Refusal::RuleBroken { .. } => conflict(
             "An internal error occurred; nothing was changed. This is a bug; please report it and include the node's log.",

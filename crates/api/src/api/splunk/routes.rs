@@ -9,7 +9,7 @@ use super::handlers;
 use crate::api::Needs;
 use crate::api::error::BadRequest;
 use crate::api::request::Head;
-use crate::api::router::{Route, Router, later};
+use crate::api::router::{Route, Router, async_route};
 
 /// The kind of entries in a collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -356,7 +356,7 @@ impl Collection {
 }
 
 const fn row(method: &'static str, path: &'static str, needs: Needs) -> Route {
-    later(method, path, needs, |call| Box::pin(handlers::handle(call)))
+    async_route(method, path, needs, |call| Box::pin(handlers::handle(call)))
 }
 
 fn all() -> Vec<Endpoint> {

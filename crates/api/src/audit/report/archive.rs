@@ -22,9 +22,9 @@ pub const SIGNED: &str = "signature.txt";
 /// The note's field for a file's hash and name, in the format of `sha256sum`.
 const FILE: &str = "sha256";
 /// Maximum number of files in an archive. A real report has far fewer.
-const FILES: usize = 100;
+const MAX_FILES: usize = 100;
 /// Maximum size of the note and of one line. A record that closes a day with 10,000 pools is about a megabyte.
-const TEXT_BYTES: u64 = 32 << 20;
+const MAX_TEXT_BYTES: u64 = 32 << 20;
 /// Size of the read buffer.
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -114,10 +114,10 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ope
     if first.name != SIGNED {
         return Err(unreadable(ErrorKind::InvalidData.into()));
     }
-    let note = Note::parse(TITLE, &String::from_utf8_lossy(&archive.whole(TEXT_BYTES).map_err(unreadable)?))?;
+    let note = Note::parse(TITLE, &String::from_utf8_lossy(&archive.whole(MAX_TEXT_BYTES).map_err(unreadable)?))?;
     let (position, node) = Position::signed_in(&note, authority)?;
     let mut files = vec![first];
-    for signed in note.all(FILE).take(FILES) {
+    for signed in note.all(FILE).take(MAX_FILES) {
         let entry = archive.entry().map_err(unreadable)?;
         let name = &entry.name;
         // If two files had the same name, the first would be verified but the second extracted.
@@ -153,7 +153,7 @@ impl<R: Read + Seek> Opened<R> {
             BufReader::with_capacity(CHUNK_BYTES, At { source: &self.source, at: file.start }.take(file.bytes));
         Ok(std::iter::from_fn(move || {
             let mut line = String::new();
-            match (&mut text).take(TEXT_BYTES).read_line(&mut line).map(|_| line.pop()) {
+            match (&mut text).take(MAX_TEXT_BYTES).read_line(&mut line).map(|_| line.pop()) {
                 Ok(None) => None,
                 Ok(Some('\n')) => Some(Ok(line)),
                 Ok(Some(_)) => Some(Err(invalid(format!("{name} has an unterminated line")))),

@@ -5,7 +5,7 @@
 use super::table::{Column, Layout};
 
 /// Maximum number of printed rows per table, enough for one stack in the longest report.
-const PRINTED: usize = super::MAX_REPORT_DAYS as usize;
+const MAX_PRINTED_ROWS: usize = super::MAX_REPORT_DAYS as usize;
 
 const RECORD: Column =
     ("record", "The journal record with these numbers. Empty if there is none, as for the open day.");
@@ -42,7 +42,7 @@ const CODE: Column = ("code", "The error code of the refusal.");
 pub(super) static STACKS: Layout = Layout {
     file: "stacks.csv",
     title: "Volume",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         STACK,
         ("total_bytes", "The sum of the bytes used on all days."),
@@ -57,7 +57,7 @@ pub(super) static STACKS: Layout = Layout {
 pub(super) static SEATS: Layout = Layout {
     file: "seats.csv",
     title: "Floating seats",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         TYPE,
         ("peak_day", "The first day with the highest number of seats held."),
@@ -74,7 +74,7 @@ pub(super) static SEATS: Layout = Layout {
 pub(super) static LICENSES: Layout = Layout {
     file: "licenses.csv",
     title: "Licenses over time",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         ("license", "The license id: the SHA-256 of the signed content. A license has one row for each entitlement."),
         ("label", "The issuer's name for the license."),
@@ -92,7 +92,7 @@ pub(super) static LICENSES: Layout = Layout {
 pub(super) static CORRECTIONS: Layout = Layout {
     file: "corrections.csv",
     title: "Days recorded with a wrong quota",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
         ("of", "The stack, the seat type, or accounts. A wrong stack quota also affected that stack's pools."),
@@ -111,7 +111,7 @@ pub(super) static CORRECTIONS: Layout = Layout {
 pub(super) static REFUSED: Layout = Layout {
     file: "refusal-counts.csv",
     title: "Refusals by cause",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         CODE,
         (
@@ -141,7 +141,7 @@ pub(super) static REFUSALS: Layout = Layout {
 pub(super) static STACK_DAYS: Layout = Layout {
     file: "stack-days.csv",
     title: "Volume by day",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         RECORD,
         DAY,
@@ -179,7 +179,7 @@ pub(super) static POOL_DAYS: Layout = Layout {
 pub(super) static SEAT_DAYS: Layout = Layout {
     file: "seat-days.csv",
     title: "Floating seats by day",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
         TYPE,
@@ -196,7 +196,7 @@ pub(super) static SEAT_DAYS: Layout = Layout {
 pub(super) static ACCOUNT_DAYS: Layout = Layout {
     file: "account-days.csv",
     title: "Accounts by day",
-    printed: PRINTED,
+    printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
         ("seats", "Accounts that licenses granted for the day. A day without such a license has no row."),

@@ -13,7 +13,7 @@ use super::{Scope, summary};
 use crate::audit::Position;
 
 /// Maximum number of stacks that get a chart.
-const CHARTS: usize = 8;
+const MAX_CHARTS: usize = 8;
 /// The height of a chart in SVG units. A day is one unit wide.
 const HEIGHT: u128 = 1_000;
 /// Number of digits of a license id that are printed.
@@ -63,7 +63,7 @@ pub(super) fn render(
     notes: &[String],
 ) -> askama::Result<String> {
     let used = summary::by_stack(period).into_iter().filter(|(_, days)| days.iter().any(|(_, day)| day.used_bytes > 0));
-    let charts = used.take(CHARTS).map(|(stack, days)| chart(scope, stack, &days)).collect();
+    let charts = used.take(MAX_CHARTS).map(|(stack, days)| chart(scope, stack, &days)).collect();
     let sections = tables.iter().filter(|table| !table.printed.is_empty()).map(section).collect();
     let (name, zone, digest) = (&state.cluster_name, &state.settings.zone, hex(&position.digest));
     Page { name, zone, scope, position, digest, notes, charts, sections }.render()

@@ -17,7 +17,7 @@ use super::Subject::{
 };
 use super::TimeFormat;
 use super::{Whose, volume};
-use crate::api::shown;
+use crate::api::truncate;
 
 /// Why a request was refused.
 pub(super) struct Reason {
@@ -33,7 +33,7 @@ fn because(rule: &'static str, would_pass_if: impl Into<Vec<String>>, subjects: 
 fn missing(what: &str, name: &dyn Display, subjects: impl Into<Vec<Subject>>) -> Reason {
     because(
         "A request can only refer to objects that exist.",
-        [format!("The {what} {} had existed.", shown(&name.to_string()))],
+        [format!("The {what} {} had existed.", truncate(&name.to_string()))],
         subjects,
     )
 }
@@ -337,7 +337,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [],
         ),
         Refusal::NameTaken { what, name } => {
-            because("A new object needs a unique name.", [format!("There had been no {what} {}.", shown(name))], [])
+            because("A new object needs a unique name.", [format!("There had been no {what} {}.", truncate(name))], [])
         }
         Refusal::SeatTokenOnly { id } => because(
             "A seat's token cannot create credentials or access other seats.",
@@ -361,7 +361,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::BorrowBeyondLicense { seat_type, .. } => because(
             "A seat cannot be borrowed for longer than its licenses allow.",
-            [format!("Each license of {} had allowed borrowing for that long.", shown(seat_type))],
+            [format!("Each license of {} had allowed borrowing for that long.", truncate(seat_type))],
             [],
         ),
         Refusal::BorrowBeyondLimit { seat_type, borrowed, .. } => because(

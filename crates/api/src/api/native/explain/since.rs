@@ -20,11 +20,11 @@ use super::{Subject, successes, volume};
 use crate::api::router::Result;
 
 /// Maximum number of findings.
-const FINDINGS: usize = 10;
+const MAX_FINDINGS: usize = 10;
 /// Maximum number of audit records to search.
-const SEARCHED: usize = 50_000;
+const MAX_SEARCHED_RECORDS: usize = 50_000;
 /// Number of records that are read at a time.
-const CHUNK: usize = 1_000;
+const CHUNK_RECORDS: usize = 1_000;
 
 /// The state of a search through later records.
 pub(super) struct Watch<'a> {
@@ -60,13 +60,13 @@ impl Watch<'_> {
     pub(super) async fn search(mut self, replica: &Replica, last: u64, time: &TimeFormat<'_>) -> Result<Vec<String>> {
         let (mut sentences, mut after, mut searched) = (Vec::new(), self.record.seq, 0);
         while self.is_open || !self.subjects.is_empty() {
-            let (mut page, _) = replica.audit_records(Page { after, limit: CHUNK }).await?;
+            let (mut page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
             page.retain(|stored| stored.seq <= last);
             if page.is_empty() {
                 break;
             }
             for stored in page {
-                if sentences.len() >= FINDINGS || searched >= SEARCHED {
+                if sentences.len() >= MAX_FINDINGS || searched >= MAX_SEARCHED_RECORDS {
                     sentences.push(format!("Records after {after} were not searched."));
                     return Ok(sentences);
                 }
@@ -84,7 +84,7 @@ impl Watch<'_> {
         let Outcome::Done(events) = &later.outcome else { return Vec::new() };
         let actor = &later.actor.user;
         let found = events.iter().filter_map(|event| self.seat(event).or_else(|| self.change(event, actor)));
-        let mut findings: Vec<String> = found.take(FINDINGS).collect();
+        let mut findings: Vec<String> = found.take(MAX_FINDINGS).collect();
         let is_again = later.kind == self.record.kind && *actor == self.record.actor.user;
         // A successful checkout may only have been queued.
         if is_again && later.kind != CommandKind::TakeSeat && std::mem::take(&mut self.is_open) && findings.is_empty() {

@@ -17,7 +17,7 @@ use crate::api::native::handlers::license::standing;
 use crate::api::native::journal_view::pool_name;
 
 /// Maximum number of names in one cell.
-const NAMES: usize = 20;
+const MAX_NAMES: usize = 20;
 
 /// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have ended them.
 pub(super) fn resolve(mut subjects: Vec<Subject>, before: &State, after: &State) -> Vec<Subject> {
@@ -104,8 +104,8 @@ impl About<'_> {
 
     /// Returns the relevant sessions, oldest first.
     pub(super) fn holders(self, state: &State) -> impl Iterator<Item = &Arc<Session>> {
-        let fits = self.seat_filter();
-        state.seats.sessions.values().filter(move |one| fits(&one.seat_type, &one.user, &one.address, one.borrowed))
+        let matches = self.seat_filter();
+        state.seats.sessions.values().filter(move |one| matches(&one.seat_type, &one.user, &one.address, one.borrowed))
     }
 }
 
@@ -143,11 +143,11 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
     let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
     let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
     explanation.table("holders", own.into_iter().chain(others), holder);
-    let fits = about.seat_filter();
+    let matches = about.seat_filter();
     let queue = seats.queue.iter().filter_map(|(.., id)| seats.queue_entries.get(id));
     explanation.table(
         "queue",
-        queue.filter(|one| fits(&one.seat_type, &one.user, &one.address, false)),
+        queue.filter(|one| matches(&one.seat_type, &one.user, &one.address, false)),
         |entry| json!({"seat": entry.id, "type": entry.seat_type, "user": entry.user, "since": entry.since.to_string()}),
     );
     let reservations = seats.reservations.iter().filter(|((seat_type, _), _)| about.seat_type(seat_type));
@@ -232,7 +232,7 @@ fn accounts(explanation: &mut Explanation, about: About<'_>, state: &State) {
 /// Joins names for one cell.
 fn list<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
     let mut names = names.into_iter();
-    let first = names.by_ref().take(NAMES).map(|name| name.to_string()).collect::<Vec<_>>().join(", ");
+    let first = names.by_ref().take(MAX_NAMES).map(|name| name.to_string()).collect::<Vec<_>>().join(", ");
     match names.count() {
         0 => first,
         more => format!("{first} and {more} more"),

@@ -22,10 +22,10 @@ use crate::api::submit::needs_upgrade;
 use crate::auth::password;
 
 /// The default lifetime of an API token: one year.
-const TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
+const DEFAULT_TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
 
 /// Maximum number of lockouts shown for one user. An attacker can cause one for each address.
-const LOCK_OUTS: usize = 100;
+const MAX_LOCK_OUTS: usize = 100;
 
 pub(in crate::api::native) fn list_users(call: &Call) -> Result {
     let search = list::search(call);
@@ -40,13 +40,13 @@ pub(in crate::api::native) fn list_users(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get_user(call: &Call) -> Result {
-    must_be_or(call, call.name(0), Right::ManageUsers)?;
-    one_user(&call.view().state, call.name(0), StatusCode::OK)
+    must_be_or(call, call.path_param(0), Right::ManageUsers)?;
+    one_user(&call.view().state, call.path_param(0), StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn delete_user(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = UserCommand::DeleteUser { name: call.name(0).into() };
+    let command = UserCommand::DeleteUser { name: call.path_param(0).into() };
     call.submit(Command::User(command), b"").await.map(|_| done())
 }
 
@@ -58,12 +58,12 @@ pub(in crate::api::native) fn list_roles(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get_role(call: &Call) -> Result {
-    one_role(&call.view().state, call.name(0))
+    one_role(&call.view().state, call.path_param(0))
 }
 
 pub(in crate::api::native) async fn delete_role(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = UserCommand::DeleteRole { name: call.name(0).into() };
+    let command = UserCommand::DeleteRole { name: call.path_param(0).into() };
     call.submit(Command::User(command), b"").await.map(|_| done())
 }
 
@@ -97,8 +97,8 @@ pub(in crate::api::native) async fn login(call: &mut Call) -> Result {
     let expires = made.expires.unless_never();
     let here = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     let notices = login_notices(&here.state);
-    let answer = schema::LoginAnswer { token, token_id: made.id, username: made.user.to_string(), expires, notices };
-    Ok(Response::ok(&answer).with("cache-control", "no-store"))
+    let reply = schema::LoginAnswer { token, token_id: made.id, username: made.user.to_string(), expires, notices };
+    Ok(Response::ok(&reply).with("cache-control", "no-store"))
 }
 
 /// Returns the license notices to show at login.
@@ -150,7 +150,7 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
 /// Returns the addresses from which a user is locked out.
 fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
     let name = name.into();
-    let locks = state.accounts.locks.of_user(&name, state.now).take(LOCK_OUTS);
+    let locks = state.accounts.locks.of_user(&name, state.now).take(MAX_LOCK_OUTS);
     let locks = locks.map(|lock| schema::LockOut {
         address: lock.address.to_string(),
         since: lock.since.map(Into::into),
@@ -200,12 +200,12 @@ pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
         Some(source) => UserCommand::CreateBoundUser { name: user, password, roles, slave, source },
         None => UserCommand::CreateUser { name: user, password, roles, slave },
     };
-    let answer = call.submit(Command::User(command), scope.as_bytes()).await?;
-    one_user(&answer.view.state, &name, StatusCode::CREATED)
+    let reply = call.submit(Command::User(command), scope.as_bytes()).await?;
+    one_user(&reply.view.state, &name, StatusCode::CREATED)
 }
 
 pub(in crate::api::native) async fn edit_user(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::UserChanges>().await?;
     let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
     let slave = request.slave.map(|slave| slave.map(Name::from));
@@ -213,12 +213,12 @@ pub(in crate::api::native) async fn edit_user(call: &mut Call) -> Result {
         Some(source) => UserCommand::EditBoundUser { name: user, roles, disabled, slave, source },
         None => UserCommand::EditUser { name: user, roles, disabled, slave },
     };
-    let answer = call.submit(Command::User(command), &body).await?;
-    one_user(&answer.view.state, &name, StatusCode::OK)
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_user(&reply.view.state, &name, StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn set_password(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     must_be_or(call, &name, Right::ManageUsers)?;
     let (request, _) = call.json::<schema::NewPassword>().await?;
     check_password(&request.password.0)?;
@@ -228,14 +228,14 @@ pub(in crate::api::native) async fn set_password(call: &mut Call) -> Result {
 }
 
 pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     call.no_body().await?;
     if call.view().state.rules < RULES_6 {
         return Err(needs_upgrade("lifting a lockout").into());
     }
     let command = UserCommand::UnlockUser { name: name.as_str().into() };
-    let answer = call.submit(Command::User(command), b"").await?;
-    one_user(&answer.view.state, &name, StatusCode::OK)
+    let reply = call.submit(Command::User(command), b"").await?;
+    one_user(&reply.view.state, &name, StatusCode::OK)
 }
 
 fn role(state: &State, name: &str, role: &Role) -> schema::Role {
@@ -254,15 +254,15 @@ fn one_role(state: &State, name: &str) -> Result {
 }
 
 pub(in crate::api::native) async fn put_role(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::RoleRights>().await?;
     let rights = request.rights.iter().map(|name| {
         let right = Right::ALL.into_iter().find(|right| right.name() == name);
-        right.ok_or_else(|| bad_body(format!("unknown right: {}", crate::api::shown(name))))
+        right.ok_or_else(|| bad_body(format!("unknown right: {}", crate::api::truncate(name))))
     });
     let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights.collect::<Result<_>>()? };
-    let answer = call.submit(Command::User(command), &body).await?;
-    one_role(&answer.view.state, &name)
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_role(&reply.view.state, &name)
 }
 
 fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
@@ -306,13 +306,13 @@ pub(in crate::api::native) async fn create_token(call: &mut Call) -> Result {
     let actor = call.caller().actor.clone();
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     must_be_or(call, &user, Right::ManageUsers)?;
-    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(TOKEN_TTL_MS));
+    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(DEFAULT_TOKEN_TTL_MS));
     if request.restricted && call.view().state.rules < RULES_8 {
         return Err(needs_upgrade("a restricted token").into());
     }
     let kind = if request.restricted { TokenKind::Restricted } else { TokenKind::Api };
     let token_request = TokenRequest { user, kind, label, ttl_ms };
     let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
-    let answer = schema::TokenAnswer { token, facts: self::token(&made, None) };
-    Ok(Response::json(StatusCode::CREATED, &answer).with("cache-control", "no-store"))
+    let reply = schema::TokenAnswer { token, facts: self::token(&made, None) };
+    Ok(Response::json(StatusCode::CREATED, &reply).with("cache-control", "no-store"))
 }

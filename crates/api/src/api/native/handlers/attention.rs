@@ -18,7 +18,7 @@ use crate::api::response::Response;
 use crate::health::{self, Advice as _, item, option, with_name};
 
 /// Maximum number of items of each kind. One extra item summarizes the rest.
-const PER_KIND: usize = 3;
+const MAX_PER_KIND: usize = 3;
 /// How long a silent slave stays listed. After that it has probably been retired.
 const SILENT_MS: u64 = 3 * 86_400_000;
 
@@ -35,18 +35,19 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     items.extend(limited_accounts(state));
     // A closed day's warning is already covered by its pool's warning count.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
-    for (first, total) in messages::by_category(state, &categories, PER_KIND) {
+    for (first, total) in messages::by_category(state, &categories, MAX_PER_KIND) {
         items.extend(first.iter().map(of_message));
-        items.extend(first.first().filter(|_| total > PER_KIND).map(|one| more_messages(one, total - PER_KIND)));
+        items
+            .extend(first.first().filter(|_| total > MAX_PER_KIND).map(|one| more_messages(one, total - MAX_PER_KIND)));
     }
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
     }
-    items.extend(source_attention::items(state, has_leader, PER_KIND));
-    items.extend(token_attention::items(state, call.caller(), PER_KIND));
-    items.extend(notices(state).iter().take(PER_KIND).map(|notice| {
+    items.extend(source_attention::items(state, has_leader, MAX_PER_KIND));
+    items.extend(token_attention::items(state, call.caller(), MAX_PER_KIND));
+    items.extend(notices(state).iter().take(MAX_PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
     }));
     health::sort(&mut items);
@@ -71,7 +72,7 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
     let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
-    for (user, limit) in limited.by_ref().take(PER_KIND) {
+    for (user, limit) in limited.by_ref().take(MAX_PER_KIND) {
         let step =
             "check its requests; disable the user if its password was stolen, or fix the client and unlock the user";
         let found = warning(format!("user {user} has reached its daily limit for {}", limit.what()));
@@ -169,11 +170,11 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
         };
         let found = forecast::item(found, state.now);
         match items.iter().filter(|other| other.kind == kind).count() {
-            0..PER_KIND => {
+            0..MAX_PER_KIND => {
                 let text = found.text.trim_end_matches('.');
                 items.push(item(severity, topic, kind, text).next(step, command).about(&found.name));
             }
-            PER_KIND => {
+            MAX_PER_KIND => {
                 items.push(
                     item(severity, topic, kind, "the forecast has more items like this")
                         .next("see the forecast", "status -o json"),

@@ -40,7 +40,7 @@ pub(in crate::api::native) async fn chain(call: &mut Call) -> Result {
     let seq = call.head.number("seq")?.unwrap_or(last).min(last);
     // Holding the view would force the state machine to copy whatever it modifies.
     call.view = None;
-    let _turn = call.cx.audit_turn.lock().await;
+    let _guard = call.cx.audit_scan_lock.lock().await;
     let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
     let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex(&digest));
     Ok(Response::ok(&schema::JournalChain { cluster_id: cluster.to_string(), seq, audit: hex(&chain.head), digest }))
@@ -53,15 +53,15 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     let is_short = call.head.flag("short_excerpt")?;
     let sign = signer(&call.cx, call.view().state.now.seconds())?;
     let report = Report::new(scope, &call.view().state, |refusal| {
-        let told = refusal_messages::refusal(refusal);
-        (told.numbers.code(), told.message)
+        let texts = refusal_messages::refusal(refusal);
+        (texts.numbers.code(), texts.message)
     })
     .with_short_excerpt(is_short);
     call.view = None;
-    let turn = call.cx.audit_turn.clone().lock_owned().await;
+    let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
     // The lock moves into the task, which keeps running if the request is cancelled.
-    let (signed, _turn) = tokio::task::spawn_blocking(move || (report.finish(&sign), turn)).await.map_err(failed)?;
+    let (signed, _guard) = tokio::task::spawn_blocking(move || (report.finish(&sign), guard)).await.map_err(failed)?;
     let signed = signed.map_err(failed)?;
     let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
     tokio::spawn(async move {

@@ -23,7 +23,7 @@ use crate::backup::{Head, write};
 /// Size of a chunk of the response.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum number of chunks that are buffered for a slow client.
-const CHUNKS_WAITING: usize = 4;
+const MAX_BUFFERED_CHUNKS: usize = 4;
 /// The rights required in addition to the route's, because a backup contains password hashes and license texts.
 const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
 /// The header with the approximate size of the backup, for the client's progress bar.
@@ -72,7 +72,7 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let head = head.at(files.seq, &files.digest);
     let measured = tokio::task::spawn_blocking(move || size_of(files.dir()).map(|bytes| (files, bytes)));
     let (files, bytes) = measured.await.map_err(failed)?.map_err(failed)?;
-    let (chunks, waiting) = mpsc::channel(CHUNKS_WAITING);
+    let (chunks, waiting) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     tokio::task::spawn_blocking(move || {
         let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
         if let Err(error) = write(&head, files.dir(), &sign, sender) {

@@ -23,9 +23,9 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
 /// The default lifetime of a ticket.
-const TICKET_TTL_MS: u64 = 3_600_000;
+const DEFAULT_TICKET_TTL_MS: u64 = 3_600_000;
 /// A smaller offset between cluster time and the nodes' clocks corrects itself.
-const SLIGHT_MS: u64 = 1_000;
+const MIN_TIME_STEP_MS: u64 = 1_000;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
@@ -102,9 +102,9 @@ pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
 }
 
 /// Checks, for a dry run, that the node is a member with a suitable role.
-fn check_member(call: &Call, node: u64, fits: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
+fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
     let status = call.cx.replica.status();
-    let found = status.members.iter().any(|member| member.id == node && fits(member.role));
+    let found = status.members.iter().any(|member| member.id == node && matches(member.role));
     if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
 }
 
@@ -134,22 +134,22 @@ pub(in crate::api::native) async fn upgrade_rules(call: &mut Call) -> Result {
     call.no_body().await?;
     let current = call.view().state.rules;
     let newest = call.cx.replica.status().newest_common_rules(current)?;
-    let answer = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
-    Ok(Response::ok(&cluster(call, &answer.view.state)))
+    let reply = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
+    Ok(Response::ok(&cluster(call, &reply.view.state)))
 }
 
 /// Sets cluster time from the clocks of a majority of nodes. Does nothing if it already agrees with them.
 pub(in crate::api::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
-    let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= SLIGHT_MS);
+    let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
     if !right {
         if call.view().state.rules < RULES_6 {
             return Err(needs_upgrade("setting cluster time").into());
         }
         let set = call.cx.replica.right_time()?;
-        let answer = call.submit(Command::SetTime(set), b"").await?;
+        let reply = call.submit(Command::SetTime(set), b"").await?;
         if call.head.dry_run {
-            return Ok(Response::ok(&cluster(call, &answer.view.state)));
+            return Ok(Response::ok(&cluster(call, &reply.view.state)));
         }
     }
     after_change(call).await
@@ -264,10 +264,10 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewTicket>().await?;
     let hash = from_hex(&request.secret_hash)
         .ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
-    let ttl_ms = request.ttl_ms.unwrap_or(TICKET_TTL_MS);
+    let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
-    let answer = call.submit(command, &body).await?;
-    let Outcome::Done(events) = &answer.outcome else {
+    let reply = call.submit(command, &body).await?;
+    let Outcome::Done(events) = &reply.outcome else {
         return Err(Unavailable::NotServing("unexpected outcome of creating a ticket".to_owned()).into());
     };
     let made = events.iter().find_map(|event| match event {
@@ -275,13 +275,13 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
         _ => None,
     });
     let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
-    let (status, state) = (call.cx.replica.status(), &answer.view.state);
+    let (status, state) = (call.cx.replica.status(), &reply.view.state);
     let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
     let cluster_id = state.cluster_id.to_string();
     let authority = Some(state.authority().to_string());
     let expires = ticket.expires.into();
-    let answer = schema::Ticket { node: ticket.node, cluster_id, authority, expires, members };
-    Ok(Response::json(StatusCode::CREATED, &answer))
+    let created = schema::Ticket { node: ticket.node, cluster_id, authority, expires, members };
+    Ok(Response::json(StatusCode::CREATED, &created))
 }
 
 #[cfg(test)]

@@ -18,10 +18,10 @@ use crate::api::response::{Content, Response};
 use crate::api::submit::Preview;
 
 /// Maximum number of changes in a response.
-const CHANGES: usize = 200;
+const MAX_CHANGES: usize = 200;
 
 /// Handles a dry run.
-pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
+pub(in crate::api::native) async fn respond(call: &mut Call) -> Result {
     // Slaves and seat holders can write, but a dry run must not reveal other quotas to them.
     let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
     let wants_changes = call.head.flag("changes")? && may_view;
@@ -62,7 +62,7 @@ fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
     let then = starts.map(|starts| outlook::as_of(&after.state, starts));
     let later = then.iter().flat_map(|then| changes::between(&after.state, then)).map(|found| (found, *starts));
     let mut all = changes::between(&before.state, &after.state).map(|found| (found, None)).chain(later);
-    let changes = all.by_ref().take(CHANGES).map(|(found, from)| change(found, from)).collect();
+    let changes = all.by_ref().take(MAX_CHANGES).map(|(found, from)| change(found, from)).collect();
     schema::DryRunChanges { changes, more_changes: all.count() }
 }
 

@@ -20,13 +20,13 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
 /// Maximum number of days in a response.
-const DAYS: u32 = 400;
+const MAX_DAYS: u32 = 400;
 /// The default length of the history, and the distance to the day that a day is compared with.
 const WEEK: u32 = 7;
 /// Maximum number of names per day.
-const NAMES: u64 = 10_000;
+const MAX_NAMES: u64 = 10_000;
 /// The default number of listed changes or top users.
-const CHANGES: u64 = 10;
+const DEFAULT_ROWS: u64 = 10;
 
 /// Usage by day.
 pub(in crate::api::native) fn days(call: &Call) -> Result {
@@ -35,10 +35,10 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
-    if from > to || to.0 - from.0 >= DAYS {
+    if from > to || to.0 - from.0 >= MAX_DAYS {
         return Err(bad("from", "must be between 0 and 400 days before the last day"));
     }
-    let limit = limit(call, NAMES)?;
+    let limit = limit(call, MAX_NAMES)?;
     let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
         By::Stack => name.to_ascii_lowercase().into(),
         By::Slave => known_as(breakdown.state, name),
@@ -67,7 +67,7 @@ pub(in crate::api::native) fn hours(call: &Call) -> Result {
 /// The largest changes of a day against the same weekday a week before.
 pub(in crate::api::native) fn changes(call: &Call) -> Result {
     let (day, pools) = (day(call, 1)?, pools(call)?);
-    let (breakdown, limit) = (breakdown(call, pools.as_deref())?, limit(call, CHANGES)?);
+    let (breakdown, limit) = (breakdown(call, pools.as_deref())?, limit(call, DEFAULT_ROWS)?);
     let (against, kept_from) = (day.back(WEEK), breakdown.kept_from());
     let largest = if against < kept_from { Vec::new() } else { breakdown.largest_changes([day, against], limit) };
     let rows = largest.into_iter().map(|(name, [used_bytes, before_bytes])| schema::UsageChange {
@@ -85,7 +85,7 @@ pub(in crate::api::native) fn top(call: &Call) -> Result {
     let (day, pools) = (day(call, 0)?, pools(call)?);
     let breakdown = breakdown(call, pools.as_deref())?;
     let bytes = totals_on(breakdown.state, day).map_or(0, |totals| breakdown.bytes(&totals));
-    let rows = top::top(breakdown, day, limit(call, CHANGES)?).into_iter().map(|row| schema::UsageTopRow {
+    let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
         label: label(breakdown, &row.name),
         used_bytes: row.used_bytes,
         share_permille: u64::try_from(u128::from(row.used_bytes) * 1_000 / u128::from(bytes.max(1)))
@@ -134,8 +134,8 @@ fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdo
 
 fn limit(call: &Call, default: u64) -> Result<usize> {
     let limit = match call.head.number("limit")?.unwrap_or(default) {
-        0 => NAMES,
-        limit => limit.min(NAMES),
+        0 => MAX_NAMES,
+        limit => limit.min(MAX_NAMES),
     };
     Ok(usize::try_from(limit).unwrap_or(usize::MAX))
 }

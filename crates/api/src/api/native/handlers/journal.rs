@@ -17,24 +17,24 @@ use super::{Call, Result, missing};
 use crate::api::error::BadRequest;
 use crate::api::native::{as_of, errors, explain, journal_view, schema};
 use crate::api::response::Response;
-use crate::api::{consistency, shown};
+use crate::api::{consistency, truncate};
 
 /// Default number of records on a page.
-const PAGE: u64 = 100;
+const DEFAULT_PAGE_SIZE: u64 = 100;
 /// Maximum number of records on a page.
-const MOST: u64 = 10_000;
+const MAX_PAGE_SIZE: u64 = 10_000;
 /// Maximum number of records that one request scans when few match its filter. `next` continues from there.
-const SCANNED: usize = 50_000;
-/// A page ends once its JSON reaches this size. [`MOST`] records of typical size fit.
+const MAX_SCANNED_RECORDS: usize = 50_000;
+/// A page ends once its JSON reaches this size. [`MAX_PAGE_SIZE`] records of typical size fit.
 const MAX_PAGE_BYTES: usize = 8 << 20;
-/// Like [`SCANNED`], in stored bytes.
+/// Like [`MAX_SCANNED_RECORDS`], in stored bytes.
 const MAX_SCANNED_BYTES: usize = 256 << 20;
 /// Number of records that are read from the journal at a time.
 const CHUNK: usize = 1_000;
 /// The events of a larger record are decoded only on demand, because closing a day can name 10,000 pools.
 const LARGE_BYTES: usize = 1_024;
 /// Maximum wait for the next record.
-const WAIT_MS: u64 = 30_000;
+const MAX_WAIT_MS: u64 = 30_000;
 
 /// A [`schema::JournalPage`] under construction. Its records are already serialized, so that its size is known.
 #[derive(Default, Serialize)]
@@ -59,7 +59,7 @@ impl Draft {
     fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
         self.scanned += 1;
         self.scanned_bytes += stored.bytes.len();
-        if let Some(record) = fitting(stored, filter, state)? {
+        if let Some(record) = matching(stored, filter, state)? {
             let json = to_raw_value(&record).map_err(|error| Unavailable::NotServing(error.to_string()))?;
             self.bytes += json.get().len();
             self.records.push(json);
@@ -73,7 +73,7 @@ impl Draft {
 
     /// Returns true if the page is full or the scan limit has been reached.
     fn is_done(&self) -> bool {
-        self.is_full() || self.scanned >= SCANNED || self.scanned_bytes >= MAX_SCANNED_BYTES
+        self.is_full() || self.scanned >= MAX_SCANNED_RECORDS || self.scanned_bytes >= MAX_SCANNED_BYTES
     }
 }
 
@@ -81,13 +81,13 @@ impl Draft {
 /// `before`, returns the newest records before that position instead.
 pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     let after = call.head.number("after")?.unwrap_or(0);
-    let limit = match call.head.number("limit")?.unwrap_or(PAGE) {
-        0 => MOST,
-        limit => limit.min(MOST),
+    let limit = match call.head.number("limit")?.unwrap_or(DEFAULT_PAGE_SIZE) {
+        0 => MAX_PAGE_SIZE,
+        limit => limit.min(MAX_PAGE_SIZE),
     };
     let wait_ms = call.head.number("wait_ms")?.unwrap_or(0);
-    if wait_ms > WAIT_MS {
-        return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("must be at most {WAIT_MS}") }.into());
+    if wait_ms > MAX_WAIT_MS {
+        return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("must be at most {MAX_WAIT_MS}") }.into());
     }
     if let Some(refusal) = refuse_position(call, after)? {
         return Ok(refusal);
@@ -125,8 +125,8 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
     if asked != id {
         return Ok(Some(errors::conflict(
             "another_cluster",
-            format!("the position is from the journal of cluster {}, but this is cluster {id}", shown(asked)),
-            json!({"asked": shown(asked), "cluster": id}),
+            format!("the position is from the journal of cluster {}, but this is cluster {id}", truncate(asked)),
+            json!({"asked": truncate(asked), "cluster": id}),
             "the cluster was restored, or the address points to another cluster; look up the position in this journal",
         )));
     }
@@ -142,7 +142,7 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
     Ok(None)
 }
 
-/// Returns the newest records up to `page.next`, in order. After about [`SCANNED`] records, `previous` continues the scan.
+/// Returns the newest records up to `page.next`, in order. After about [`MAX_SCANNED_RECORDS`] records, `previous` continues the scan.
 async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
     let first = filter.positions.start;
     let mut previous = filter.positions.end.min(page.next + 1);
@@ -202,7 +202,7 @@ async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration
 }
 
 /// Returns the API form of a record if it matches the filter.
-fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
+fn matching(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
     let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
     let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
     match &brief {
@@ -215,11 +215,11 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
         return Ok(None);
     }
     let is_description = record.kind == CommandKind::DescribeSource;
-    let mut shown = show(&brief.filter(|_| filter.is_brief).unwrap_or(record));
+    let mut converted = show(&brief.filter(|_| filter.is_brief).unwrap_or(record));
     if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
-        shown.events.clear();
+        converted.events.clear();
     }
-    Ok(Some(shown))
+    Ok(Some(converted))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {
@@ -255,9 +255,9 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let stored = call.cx.replica.journal(Page { after, limit: 1 }, Duration::ZERO).await?;
     let stored = stored.first().filter(|stored| stored.seq == seq).ok_or_else(gone)?;
     let record = decode(stored)?;
-    let mut shown = journal_view::record(stored, &record, &call.view().state);
+    let mut converted = journal_view::record(stored, &record, &call.view().state);
     if call.head.flag("explain")? {
-        shown.explanation = Some(explain::explain(call, stored, &record).await?);
+        converted.explanation = Some(explain::explain(call, stored, &record).await?);
     }
-    Ok(Response::ok(&shown))
+    Ok(Response::ok(&converted))
 }

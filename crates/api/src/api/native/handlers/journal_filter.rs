@@ -24,7 +24,7 @@ use crate::api::native::{as_of, journal_view, times};
 use crate::api::refusal_messages;
 
 /// Maximum number of search words. Further ones are ignored.
-const WORDS: usize = 10;
+const MAX_WORDS: usize = 10;
 
 /// The filter of a journal query.
 pub(super) struct Filter {
@@ -73,7 +73,7 @@ impl Filter {
             positions.end = positions.end.min(end);
         }
         let words =
-            call.head.param("search").unwrap_or_default().split_whitespace().take(WORDS).map(Search::new).collect();
+            call.head.param("search").unwrap_or_default().split_whitespace().take(MAX_WORDS).map(Search::new).collect();
         Ok(Filter { kind, actor, outcome, object, words, times, is_audit_only, is_brief, positions, then })
     }
 

@@ -32,17 +32,17 @@ pub(in crate::api::native) fn list_keys(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get_key(call: &Call) -> Result {
-    one_key(&call.view().state, call.name(0), StatusCode::OK)
+    one_key(&call.view().state, call.path_param(0), StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn distrust_key(call: &mut Call) -> Result {
     call.no_body().await?;
-    call.submit(Command::DistrustKey { key: call.name(0).into() }, b"").await.map(|_| done())
+    call.submit(Command::DistrustKey { key: call.path_param(0).into() }, b"").await.map(|_| done())
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&license(find(state, call.name(0))?, state, true)))
+    Ok(Response::ok(&license(find(state, call.path_param(0))?, state, true)))
 }
 
 pub(in crate::api::native) async fn remove(call: &mut Call) -> Result {
@@ -52,7 +52,7 @@ pub(in crate::api::native) async fn remove(call: &mut Call) -> Result {
 }
 
 pub(in crate::api::native) fn text(call: &Call) -> Result {
-    let text = find(&call.view().state, call.name(0))?.text.to_string();
+    let text = find(&call.view().state, call.path_param(0))?.text.to_string();
     Ok(Response::of(StatusCode::OK, "text/plain; charset=utf-8", text).with("cache-control", "no-store"))
 }
 
@@ -61,13 +61,13 @@ pub(in crate::api::native) fn list_groups(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get_group(call: &Call) -> Result {
-    one_group(&call.view().state, call.name(0))
+    one_group(&call.view().state, call.path_param(0))
 }
 
 pub(in crate::api::native) async fn activate_group(call: &mut Call) -> Result {
     call.no_body().await?;
-    let answer = call.submit(Command::ActivateGroup { group: call.name(0).into() }, b"").await?;
-    one_group(&answer.view.state, call.name(0))
+    let reply = call.submit(Command::ActivateGroup { group: call.path_param(0).into() }, b"").await?;
+    one_group(&reply.view.state, call.path_param(0))
 }
 
 pub(in crate::api::native) fn list_stacks(call: &Call) -> Result {
@@ -78,7 +78,7 @@ pub(in crate::api::native) fn list_stacks(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get_stack(call: &Call) -> Result {
-    let (state, id) = (&call.view().state, call.name(0));
+    let (state, id) = (&call.view().state, call.path_param(0));
     let found = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
     Ok(Response::ok(&stack(found, state)))
 }
@@ -104,12 +104,12 @@ pub(in crate::api::native) async fn trust_key(call: &mut Call) -> Result {
     let public =
         PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
     let id = public.id();
-    let answer = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
-    one_key(&answer.view.state, &id, StatusCode::CREATED)
+    let reply = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
+    one_key(&reply.view.state, &id, StatusCode::CREATED)
 }
 
 fn id_in_path(call: &Call) -> Result<LicenseId> {
-    from_hex(call.name(0)).ok_or_else(|| missing("license", call.name(0)))
+    from_hex(call.path_param(0)).ok_or_else(|| missing("license", call.path_param(0)))
 }
 
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
@@ -204,8 +204,8 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
             let (id, state) = (hex(id), standing(found.standing(&view.state, view.state.now)));
             let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
             let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
-            let fits = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
-            (id, fits.then(|| license(found, &view.state, true)))
+            let matches = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
+            (id, matches.then(|| license(found, &view.state, true)))
         });
         Rows::collect(walk, limit)
     })
@@ -230,12 +230,12 @@ pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
             Err(error) => Err(error),
         };
     }
-    let (answer, id) = call.install_license("native", text, &body).await?;
-    installed_license(&answer, &id)
+    let (reply, id) = call.install_license("native", text, &body).await?;
+    installed_license(&reply, &id)
 }
 
-fn installed_license(answer: &Reply, id: &LicenseId) -> Result {
-    let state = &answer.view.state;
+fn installed_license(reply: &Reply, id: &LicenseId) -> Result {
+    let state = &reply.view.state;
     let found = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
     Ok(Response::json(StatusCode::CREATED, &license(found, state, true)))
 }
@@ -253,8 +253,8 @@ pub(in crate::api::native) async fn grant(call: &mut Call) -> Result {
     let known = BuiltinGrant::ALL.into_iter().find(|grant| grant.name() == request.grant);
     let names = || BuiltinGrant::ALL.map(BuiltinGrant::name).join(", ");
     let grant = known.ok_or_else(|| bad_body(format!("grant must be one of {}", names())))?;
-    let answer = call.submit(Command::GrantBuiltin { grant }, &body).await?;
-    installed_license(&answer, &grant.id())
+    let reply = call.submit(Command::GrantBuiltin { grant }, &body).await?;
+    installed_license(&reply, &grant.id())
 }
 
 fn group(view: GroupView) -> schema::Group {

@@ -14,9 +14,9 @@ use crate::api::request::Head;
 use crate::api::response::Response;
 
 /// Default number of items on a page.
-const PAGE: usize = 100;
+const DEFAULT_PAGE_SIZE: usize = 100;
 /// Maximum number of items on a page.
-const MOST: usize = 10_000;
+const MAX_PAGE_SIZE: usize = 10_000;
 /// Number of items per chunk of a streamed list.
 const CHUNK: usize = 1_000;
 
@@ -55,18 +55,18 @@ fn list_query(head: &Head) -> Result<ListQuery> {
     let all = head.flag("all")?;
     let limit = match head.number("limit")? {
         Some(0) => None,
-        Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MOST) {
+        Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MAX_PAGE_SIZE) {
             Some(limit) => Some(limit),
             None => {
                 return Err(BadRequest::BadQuery {
                     name: "limit",
-                    what: format!("must be at most {MOST}, or 0 for all"),
+                    what: format!("must be at most {MAX_PAGE_SIZE}, or 0 for all"),
                 }
                 .into());
             }
         },
         None if all => None,
-        None => Some(PAGE),
+        None => Some(DEFAULT_PAGE_SIZE),
     };
     Ok(ListQuery { limit, after: head.param("after").filter(|after| !after.is_empty()).map(position) })
 }
@@ -86,7 +86,7 @@ pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
     if query.after.is_some() {
         return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has only one page".to_owned() }.into());
     }
-    Ok(Some(query.limit.unwrap_or(MOST)))
+    Ok(Some(query.limit.unwrap_or(MAX_PAGE_SIZE)))
 }
 
 /// Responds with the first rows of a sorted list.

@@ -36,7 +36,7 @@ use crate::api::error::{ApiError, BadRequest};
 use crate::api::request::check_encoding;
 use crate::api::response::Response;
 use crate::api::router::Result;
-use crate::api::{Call, consistency, shown};
+use crate::api::{Call, consistency, truncate};
 
 /// The query parameter that requests texts formatted for people.
 pub(super) const PLAIN: &str = "plain";
@@ -94,7 +94,7 @@ fn bad_body(what: impl Into<String>) -> ApiError {
 fn date(call: &Call, name: &'static str) -> Result<Option<Day>> {
     let Some(text) = call.head.param(name) else { return Ok(None) };
     let bad =
-        || BadRequest::BadQuery { name, what: format!("expected a date such as 2026-11-22, not {:?}", shown(text)) };
+        || BadRequest::BadQuery { name, what: format!("expected a date such as 2026-11-22, not {:?}", truncate(text)) };
     let date = text.parse::<chrono::NaiveDate>().map_err(|_no_date| bad())?;
     let days = date.signed_duration_since(chrono::NaiveDate::default()).num_days();
     Ok(Some(Day(u32::try_from(days).map_err(|_before_1970| bad())?)))

@@ -21,34 +21,34 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
 /// Maximum number of slaves in the `slaves_used_bytes` of one response.
-const SLAVES: usize = 10_000;
+const MAX_SLAVES: usize = 10_000;
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
     let (state, search) = (&call.view().state, list::search(call));
     let total = (stack.is_none() && search.is_empty()).then(|| state.pools.by_name.len());
-    let fits =
+    let matches =
         move |pool: &&Pool| stack.as_deref().is_none_or(|stack| *pool.stack == *stack) && search.is_in(&pool.name);
     if let Some(limit) = list::sorted(call, "fullest")? {
-        let fitting: Vec<&Pool> = state.pools.by_name.values().filter(fits).collect();
-        let fullest = pools::views(state, pools::fullest(state, &fitting, limit));
-        return Ok(list::top(fullest.map(|view| pool(state, &view)), fitting.len()));
+        let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
+        let fullest = pools::views(state, pools::fullest(state, &matching, limit));
+        return Ok(list::top(fullest.map(|view| pool(state, &view)), matching.len()));
     }
     list::response(call, total, move |view, after, limit| {
         let later = view.state.pools.by_name.range::<_, str>(list_after(after));
-        let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&fits))), limit);
+        let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
         Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
     })
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let after = call.head.param("slaves_after").map(list::position);
-    one(&call.view().state, call.name(0), after.as_deref(), StatusCode::OK)
+    one(&call.view().state, call.path_param(0), after.as_deref(), StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn delete(call: &mut Call) -> Result {
     call.no_body().await?;
-    call.submit(Command::DeletePool { pool: call.name(0).into() }, b"").await.map(|_| done())
+    call.submit(Command::DeletePool { pool: call.path_param(0).into() }, b"").await.map(|_| done())
 }
 
 fn quota(value: &QuotaWord) -> Result<Quota> {
@@ -79,12 +79,12 @@ pub(in crate::api::native) async fn create(call: &mut Call) -> Result {
         members: slaves(&request.slaves),
         description: request.description.into(),
     };
-    let answer = call.submit(Command::CreatePool(command), &body).await?;
-    one(&answer.view.state, name, None, StatusCode::CREATED)
+    let reply = call.submit(Command::CreatePool(command), &body).await?;
+    one(&reply.view.state, name, None, StatusCode::CREATED)
 }
 
 pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::PoolChanges>().await?;
     let command = EditPool {
         pool: name.as_str().into(),
@@ -93,8 +93,8 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
         append: request.append_slaves,
         description: request.description.map(Into::into),
     };
-    let answer = call.submit(Command::EditPool(command), &body).await?;
-    one(&answer.view.state, &name, None, StatusCode::OK)
+    let reply = call.submit(Command::EditPool(command), &body).await?;
+    one(&reply.view.state, &name, None, StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
@@ -103,19 +103,19 @@ pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
         return Err(needs_upgrade("moving slaves").into());
     }
     let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();
-    let answer = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.name(0).into(), slaves }), &body).await?;
-    one(&answer.view.state, call.name(0), None, StatusCode::OK)
+    let reply = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.path_param(0).into(), slaves }), &body).await?;
+    one(&reply.view.state, call.path_param(0), None, StatusCode::OK)
 }
 
 fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
     let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
-    let mut answer = pool(state, &view);
+    let mut converted = pool(state, &view);
     let (used, next) = slaves_used(state, view.pool, after);
-    answer.slaves_used_bytes = Some(used);
-    answer.slaves_next = Some(next.as_deref().map(list::cursor));
+    converted.slaves_used_bytes = Some(used);
+    converted.slaves_next = Some(next.as_deref().map(list::cursor));
     let named = view.pool.members.named.iter();
-    answer.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
-    Ok(Response::json(status, &answer).with_etag(answer.etag.as_ref()))
+    converted.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
+    Ok(Response::json(status, &converted).with_etag(converted.etag.as_ref()))
 }
 
 /// One page of the bytes that each slave used of a pool today.
@@ -123,7 +123,7 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
     let mut used = BTreeMap::new();
     let mut last = None;
     for (slave, bytes) in pools::slaves_used(state, pool, after).filter(|(_, bytes)| *bytes > 0) {
-        if used.len() == SLAVES {
+        if used.len() == MAX_SLAVES {
             return (used, last);
         }
         used.insert(slave.to_string(), bytes);

@@ -27,7 +27,7 @@ const REPLAY: &str = "replay";
 /// The query parameter that names the license that a new one would replace.
 const INSTEAD_OF: &str = "instead_of";
 /// Maximum number of listed stacks and pools. Stacks come first.
-const METERS: usize = 100;
+const MAX_METERS: usize = 100;
 
 /// Returns true if the request asks for a replay.
 pub(in crate::api::native) fn is_asked(head: &Head) -> bool {
@@ -66,16 +66,16 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     // A license that is replaced must not count for the rest of its last day either.
     let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
     // The lock moves into the task, which keeps running if the request is cancelled.
-    let turn = call.cx.audit_turn.clone().lock_owned().await;
+    let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
     let work = tokio::task::spawn_blocking(move || {
         if let Some(at) = as_of {
             after = Arc::new(outlook::as_of(&after, at));
         }
         let mut replay = of_volume(&before, &after, from);
         replay.notes.extend(not_replayed(&before.state, &after));
-        (replay, Box::new(SeatReplay::new(&before.state, &after, from)), turn)
+        (replay, Box::new(SeatReplay::new(&before.state, &after, from)), guard)
     });
-    let (mut replay, seats, _turn) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
     if !seats.types.is_empty() {
         let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
             Record::decode(&stored.bytes).map(|record| seats.add(&record))
@@ -99,7 +99,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     let today = before.state.calendar.today;
     let replayed = volume::replay(&before.state, after, &before.usage.slaves, from);
     let (mut days, mut notes) = (Vec::new(), Vec::new());
-    for (meter, over) in replayed.meters.iter().take(METERS) {
+    for (meter, over) in replayed.meters.iter().take(MAX_METERS) {
         let (kind, name, violation) = match meter {
             Meter::Stack(name) => ("stack", name, None),
             Meter::Pool(name) => ("pool", name, volume::violation(after, name, over)),
@@ -118,8 +118,8 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
         }));
     }
     days.sort_by_key(|one| one.day);
-    if replayed.meters.len() > METERS {
-        notes.push(format!("The change affects {} pools and stacks; {METERS} are listed.", replayed.meters.len()));
+    if replayed.meters.len() > MAX_METERS {
+        notes.push(format!("The change affects {} pools and stacks; {MAX_METERS} are listed.", replayed.meters.len()));
     }
     if replayed.unpooled_bytes > 0 {
         notes.push(format!("{} more would have come from slaves without a pool.", human(replayed.unpooled_bytes)));

@@ -20,11 +20,11 @@ use crate::api::condition::etag;
 use crate::api::native::journal_view::seat::rules;
 use crate::api::native::schema;
 use crate::api::response::Response;
-use crate::api::shown;
+use crate::api::truncate;
 use crate::auth::AuthError;
 
 /// The default number of days of history: one month.
-const DAYS: u32 = 31;
+const DEFAULT_DAYS: u32 = 31;
 
 pub(in crate::api::native) fn list_types(call: &Call) -> Result {
     may_see(call)?;
@@ -38,7 +38,7 @@ pub(in crate::api::native) fn list_types(call: &Call) -> Result {
 
 pub(in crate::api::native) fn get_type(call: &Call) -> Result {
     may_see(call)?;
-    one(&call.view().state, call.name(0))
+    one(&call.view().state, call.path_param(0))
 }
 
 /// Checks that the caller may view the cluster or take seats, either of which allows seeing the seat types.
@@ -83,19 +83,20 @@ fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
 
 fn one(state: &State, name: &str) -> Result {
     let view = known(state, name)?;
-    let mut answer = kind(state, &view);
-    answer.rules = Some(rules(&state.seats.rules_of(name)));
+    let mut converted = kind(state, &view);
+    converted.rules = Some(rules(&state.seats.rules_of(name)));
     let reservations = seats::reservations(state, &view.kind.name).map(|(principal, kept)| schema::SeatReservation {
         principal: principal.to_string(),
         seats: kept.seats,
         used: kept.used,
     });
-    answer.reservations = Some(reservations.collect());
-    Ok(Response::ok(&answer).with_etag(answer.etag.as_ref()))
+    converted.reservations = Some(reservations.collect());
+    Ok(Response::ok(&converted).with_etag(converted.etag.as_ref()))
 }
 
 fn principal(text: &str) -> Result<Principal> {
-    Principal::parse(text).ok_or_else(|| bad_body(format!("expected user:NAME or group:NAME, not {:?}", shown(text))))
+    Principal::parse(text)
+        .ok_or_else(|| bad_body(format!("expected user:NAME or group:NAME, not {:?}", truncate(text))))
 }
 
 fn principals(texts: &[String]) -> Result<Set<Principal>> {
@@ -103,7 +104,7 @@ fn principals(texts: &[String]) -> Result<Set<Principal>> {
 }
 
 pub(in crate::api::native) async fn set_rules(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::SeatRulesChanges>().await?;
     let priority = |(who, priority): (&String, &u8)| Ok((principal(who)?, *priority));
     let allow = match &request.allow {
@@ -127,21 +128,21 @@ pub(in crate::api::native) async fn set_rules(call: &mut Call) -> Result {
         borrow_ms: request.borrow_ms,
     };
     let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes) };
-    let answer = call.submit(Command::Seat(command), &body).await?;
-    one(&answer.view.state, &name)
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    one(&reply.view.state, &name)
 }
 
 pub(in crate::api::native) async fn reserve(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewReservation>().await?;
-    let (seat_type, principal) = (call.name(0).into(), principal(call.name(1))?);
+    let (seat_type, principal) = (call.path_param(0).into(), principal(call.path_param(1))?);
     let command = SeatCommand::Reserve { seat_type, principal, seats: request.seats };
-    let answer = call.submit(Command::Seat(command), &body).await?;
-    one(&answer.view.state, call.name(0))
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    one(&reply.view.state, call.path_param(0))
 }
 
 /// A type's queue in order. The cursor is the last position that was returned.
 pub(in crate::api::native) fn queue(call: &Call) -> Result {
-    let name = call.name(0);
+    let name = call.path_param(0);
     may_see(call)?;
     let seat_type = known(&call.view().state, name)?.kind.name.clone();
     let all = call.caller().may(Right::View);
@@ -159,12 +160,13 @@ pub(in crate::api::native) fn queue(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn days(call: &Call) -> Result {
-    let name = call.name(0);
+    let name = call.path_param(0);
     may_see(call)?;
     let state = &call.view().state;
     let today = state.calendar.today;
     let to = date(call, "to")?.unwrap_or(today);
-    let from = date(call, "from")?.unwrap_or_else(|| to.back(DAYS - 1)).max(today.back(history::MAX_HISTORY_DAYS));
+    let from =
+        date(call, "from")?.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1)).max(today.back(history::MAX_HISTORY_DAYS));
     let items: Vec<schema::SeatDay> =
         seats::days(state, &name.into(), from, to).map(|(day, stats)| seat_day(day, &stats)).collect();
     if items.is_empty() {

@@ -18,7 +18,7 @@ use crate::api::pipeline::consistency;
 use crate::api::response::Response;
 
 /// Maximum length of a nonce in hex digits.
-const NONCE_DIGITS: usize = 128;
+const MAX_NONCE_DIGITS: usize = 128;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let id = call.number()?;
@@ -27,8 +27,8 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         return bad("consistency", "a proof requires a linearizable read".to_owned());
     }
     let nonce = call.head.param("nonce").unwrap_or_default();
-    if nonce.len() > NONCE_DIGITS || !nonce.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return bad("nonce", format!("expected at most {NONCE_DIGITS} hex digits"));
+    if nonce.len() > MAX_NONCE_DIGITS || !nonce.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return bad("nonce", format!("expected at most {MAX_NONCE_DIGITS} hex digits"));
     }
     let state = &call.view().state;
     let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;

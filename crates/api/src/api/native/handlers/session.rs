@@ -34,13 +34,13 @@ use crate::api::{borrow_proof, submit};
 use crate::auth::token;
 
 /// Maximum wait for a seat. A long poll gets an extended deadline, which leaves time for the claim.
-const WAIT_MS: u64 = 20_000;
+const MAX_WAIT_MS: u64 = 20_000;
 /// Minimum time allowed for the claim after a wait, because the request's own deadline may have passed by then.
-const CLAIM: Duration = Duration::from_secs(5);
+const MIN_CLAIM_TIME: Duration = Duration::from_secs(5);
 /// The polling interval of a waiting request while few requests are waiting on this node.
 const CHECK_MS: u64 = 20;
 /// Maximum number of polls per millisecond by all waiting requests together. More would slow the node down.
-const CHECKS_PER_MS: u64 = 50;
+const MAX_CHECKS_PER_MS: u64 = 50;
 
 /// The number of requests that are waiting on this node.
 static WAITING: AtomicU64 = AtomicU64::new(0);
@@ -133,13 +133,14 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     list::response(call, total, move |view, after, limit| {
         let frozen = &view.state;
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
-        let fits = |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
+        let matches =
+            |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
         let row = |found: Listed<'_>| {
-            let fits = fits(&seat_type, found.seat_type)
-                && fits(&state, found.state.as_str())
-                && fits(&address, found.address)
+            let is_match = matches(&seat_type, found.seat_type)
+                && matches(&state, found.state.as_str())
+                && matches(&address, found.address)
                 && [found.user, found.seat_type, found.address, found.client].iter().any(|text| search.is_in(text));
-            (found.id, fits.then(|| one(frozen, found.id).ok()).flatten())
+            (found.id, is_match.then(|| one(frozen, found.id).ok()).flatten())
         };
         let (sessions, entries) = (&frozen.seats.sessions, &frozen.seats.queue_entries);
         match &user {
@@ -204,8 +205,10 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 }
 
 fn wait_time(wait_ms: u64) -> Result<Duration> {
-    if wait_ms > WAIT_MS {
-        return Err(bad_body(format!("wait_ms must be at most {WAIT_MS}; to wait longer, repeat the request, which keeps its place in the queue")));
+    if wait_ms > MAX_WAIT_MS {
+        return Err(bad_body(format!(
+            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request, which keeps its place in the queue"
+        )));
     }
     Ok(Duration::from_millis(wait_ms))
 }
@@ -231,8 +234,8 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     };
     let seat_type = command.seat_type.clone();
     let submitted = call.submit(Command::Seat(SeatCommand::Checkout(command)), &body).await;
-    let answer = match submitted {
-        Ok(answer) => answer,
+    let reply = match submitted {
+        Ok(reply) => reply,
         Err(error) => {
             if let Ok(here) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
                 count_denied(&call.head, &here.state, seat_type.as_ref(), &error);
@@ -240,8 +243,8 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
             return Err(error);
         }
     };
-    let id = seat_of(&answer.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
-    let state = wait_for_seat(call, answer.view, id, wait).await?.state;
+    let id = seat_of(&reply.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
+    let state = wait_for_seat(call, reply.view, id, wait).await?.state;
     let held = state.seats.sessions.get(&id);
     if let Some(session) = held {
         count(&call.head, &session.seat_type, "granted", "ok");
@@ -270,10 +273,10 @@ fn seat_reply(state: &State, id: u64, token: Option<String>) -> Result {
 async fn set_token(call: &Call, id: u64, token: String, hash: Hash) -> Result {
     let command = Command::Seat(SeatCommand::Claim { id, hash });
     let mut head = Head::clone(&call.head);
-    head.deadline = head.deadline.max(Instant::now() + CLAIM);
-    let answer = submit(&call.cx, &head, &call.caller().actor, None, &command).await?;
-    call.head.record.set(answer.seq);
-    seat_reply(&answer.view.state, id, (!call.head.dry_run).then_some(token))
+    head.deadline = head.deadline.max(Instant::now() + MIN_CLAIM_TIME);
+    let reply = submit(&call.cx, &head, &call.caller().actor, None, &command).await?;
+    call.head.record.set(reply.seq);
+    seat_reply(&reply.view.state, id, (!call.head.dry_run).then_some(token))
 }
 
 /// The id of the seat or queue entry that a checkout resulted in.
@@ -298,7 +301,7 @@ impl Waiting {
 
     /// Returns the time until the next poll. It grows with the number of waiting requests, so the total cost is constant.
     fn pause(&self) -> Duration {
-        Duration::from_millis(CHECK_MS.max(WAITING.load(Ordering::Relaxed) / CHECKS_PER_MS))
+        Duration::from_millis(CHECK_MS.max(WAITING.load(Ordering::Relaxed) / MAX_CHECKS_PER_MS))
     }
 }
 
@@ -330,8 +333,8 @@ pub(in crate::api::native) async fn heartbeat(call: &mut Call) -> Result {
     let id = call.number()?;
     let (request, body) = call.json_or_none::<schema::BeatRequest>().await?;
     let wait = wait_time(request.unwrap_or_default().wait_ms)?;
-    let answer = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
-    let view = wait_for_seat(call, answer.view, id, wait).await?;
+    let reply = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
+    let view = wait_for_seat(call, reply.view, id, wait).await?;
     Ok(with_cluster(Response::ok(&one(&view.state, id)?), &call.head, &view.state))
 }
 
@@ -349,21 +352,21 @@ pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
         // Check first that a proof can be signed, so that no seat is borrowed without one.
         signer.at(call.view().state.now.seconds()).map_err(failed)?;
     }
-    let answer = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
-    let state = &answer.view.state;
+    let reply = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
+    let state = &reply.view.state;
     let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
     let prove = || borrow_proof::prove(&call.cx, state, session).map_err(failed);
     let proof = if call.head.dry_run { None } else { prove()? };
-    let shortened = session.ends < answer.at.plus_ms(request.for_ms);
+    let shortened = session.ends < reply.at.plus_ms(request.for_ms);
     Ok(Response::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof, shortened }))
 }
 
 /// Ends a session or a queue entry.
 async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Result {
     let held = call.view().state.seats.sessions.get(&id).cloned();
-    let answer = call.submit(Command::Seat(command), body).await?;
-    if let Some(session) = held.filter(|_| !answer.repeated && !call.head.dry_run) {
-        let seconds = answer.at.0.saturating_sub(session.since.0) / 1_000;
+    let reply = call.submit(Command::Seat(command), body).await?;
+    if let Some(session) = held.filter(|_| !reply.repeated && !call.head.dry_run) {
+        let seconds = reply.at.0.saturating_sub(session.since.0) / 1_000;
         histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
             .record(metrics::value(seconds));
     }

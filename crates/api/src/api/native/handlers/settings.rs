@@ -20,9 +20,9 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
 /// Maximum time that the response to a zone change waits for the open day's new end.
-const DAY_MOVES: Duration = Duration::from_millis(500);
+const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The polling interval during that wait.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     Ok(response(&all(&call.view().state)))
@@ -30,11 +30,11 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 
 pub(in crate::api::native) async fn set_policy(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewChoice>().await?;
-    let policy = Policy::named(call.name(0)).ok_or_else(|| missing("policy", call.name(0)))?;
+    let policy = Policy::named(call.path_param(0)).ok_or_else(|| missing("policy", call.path_param(0)))?;
     let names = || policy.choices().iter().map(|choice| choice.name()).collect::<Vec<_>>().join(" or ");
     let choice = Choice::named(&request.choice).ok_or_else(|| bad_body(format!("choice is {}", names())))?;
-    let answer = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
-    Ok(response(&all(&answer.view.state)))
+    let reply = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
+    Ok(response(&all(&reply.view.state)))
 }
 
 pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
@@ -67,9 +67,9 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     };
     let mut view = call.submit(command, &body).await?.view;
     // The leader moves the open day's end right after. It stays where both zones have the same midnight.
-    let end = Instant::now() + DAY_MOVES;
+    let end = Instant::now() + DAY_MOVE_TIMEOUT;
     while moves && !call.head.dry_run && view.state.calendar == before && Instant::now() < end {
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
         view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     }
     let mut settings = all(&view.state);

@@ -26,23 +26,24 @@ pub(in crate::api::native) const ORDERS: [(&str, SlaveOrder); 4] = [
 ];
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    one(&call.view().state, call.name(0))
+    one(&call.view().state, call.path_param(0))
 }
 
 pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SlaveChanges>().await?;
-    let command = EditSlave { slave: call.name(0).into(), label: request.label.map(Into::into) };
-    let answer = call.submit(Command::EditSlave(command), &body).await?;
-    one(&answer.view.state, call.name(0))
+    let command = EditSlave { slave: call.path_param(0).into(), label: request.label.map(Into::into) };
+    let reply = call.submit(Command::EditSlave(command), &body).await?;
+    one(&reply.view.state, call.path_param(0))
 }
 
 pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
     call.no_body().await?;
-    call.submit(Command::ForgetSlave { slave: call.name(0).into() }, b"").await.map(|_| done())
+    call.submit(Command::ForgetSlave { slave: call.path_param(0).into() }, b"").await.map(|_| done())
 }
 
 pub(in crate::api::native) fn get_message(call: &Call) -> Result {
-    let found = messages::message(&call.view().state, call.name(0)).ok_or_else(|| missing("message", call.name(0)))?;
+    let found = messages::message(&call.view().state, call.path_param(0))
+        .ok_or_else(|| missing("message", call.path_param(0)))?;
     Ok(Response::ok(&message(&found, call.head.flag(PLAIN)?)))
 }
 
@@ -107,8 +108,8 @@ fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
 
 pub(in crate::api::native) fn list_messages(call: &Call) -> Result {
     let is = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
-    let fits = |category: &Category| is("category", category.name()) && is("severity", category.severity());
-    let categories: Vec<Category> = Category::ALL.into_iter().filter(fits).collect();
+    let matches = |category: &Category| is("category", category.name()) && is("severity", category.severity());
+    let categories: Vec<Category> = Category::ALL.into_iter().filter(matches).collect();
     let is_plain = call.head.flag(PLAIN)?;
     if let Some(limit) = list::sorted(call, "severity")? {
         let (worst, total) = messages::worst(&call.view().state, &categories, limit);

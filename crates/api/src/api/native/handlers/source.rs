@@ -22,10 +22,10 @@ use super::{Call, Result, bad_body, date, done, missing};
 use crate::api::native::schema::{self, SourceKind, SourceProblem, SourceState};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
-use crate::api::{refusal_messages, shown};
+use crate::api::{refusal_messages, truncate};
 
 /// The default number of days of history.
-const DAYS: u32 = 30;
+const DEFAULT_DAYS: u32 = 30;
 
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     let (report, body) = call.json::<schema::SourceReport>().await?;
@@ -41,7 +41,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     if let Some(refusal) = refuse_other_source(call).await? {
         return Ok(refusal);
     }
-    let (source, state) = (Name::from(call.name(0)), &call.view().state);
+    let (source, state) = (Name::from(call.path_param(0)), &call.view().state);
     let known = state.sources.get(&source).map(|known| &*known.description);
     let description = description.filter(|new| known != Some(new)).map(Arc::new);
     let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
@@ -57,7 +57,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
 /// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
 /// journal record every minute.
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
-    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.name(0)));
+    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.path_param(0)));
     let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).cloned();
     if other(&call.view().state).is_none() {
         return Ok(None);
@@ -69,7 +69,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
-        message: format!("this user is bound to {}, and cannot report on source {}", shown(&own), shown(&asked)),
+        message: format!("this user is bound to {}, and cannot report on source {}", truncate(&own), truncate(&asked)),
         numbers: numbers.numbers(),
         hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,
@@ -80,7 +80,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
 pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
     call.no_body().await?;
     upgraded(call)?;
-    call.submit(Command::Source(SourceCommand::Forget { source: call.name(0).into() }), b"").await.map(|_| done())
+    call.submit(Command::Source(SourceCommand::Forget { source: call.path_param(0).into() }), b"").await.map(|_| done())
 }
 
 fn upgraded(call: &Call) -> Result<&State> {
@@ -126,16 +126,21 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    Ok(Response::ok(&source(call.name(0), named(call)?, call.view().state.now)))
+    Ok(Response::ok(&source(call.path_param(0), named(call)?, call.view().state.now)))
 }
 
 fn named(call: &Call) -> Result<&Source> {
-    call.view().state.sources.get(call.name(0)).map(Arc::as_ref).ok_or_else(|| missing("source", call.name(0)))
+    call.view()
+        .state
+        .sources
+        .get(call.path_param(0))
+        .map(Arc::as_ref)
+        .ok_or_else(|| missing("source", call.path_param(0)))
 }
 
 pub(in crate::api::native) fn days(call: &Call) -> Result {
     let source = named(call)?;
-    let from = date(call, "from")?.unwrap_or(call.view().state.calendar.today.back(DAYS - 1));
+    let from = date(call, "from")?.unwrap_or(call.view().state.calendar.today.back(DEFAULT_DAYS - 1));
     let (wanted, mut rows) = (from..=date(call, "to")?.unwrap_or(Day(u32::MAX)), Vec::new());
     for (name, series) in &source.series {
         if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {

@@ -162,9 +162,9 @@ pub(super) async fn submit<T>(
     if reports.is_empty() {
         return Ok(render(Vec::new(), None));
     }
-    let answer = call.submit(Command::ReportUsage { reports }, body).await?;
-    let state = &answer.view.state;
-    let counted = answer.outcome.reports();
+    let reply = call.submit(Command::ReportUsage { reports }, body).await?;
+    let state = &reply.view.state;
+    let counted = reply.outcome.reports();
     if state.pools.has_warnings {
         state.slaves.prefetch_reporters(&counted);
     }

@@ -16,11 +16,11 @@ use crate::api::request::{Body, Head, check_encoding};
 use crate::api::response::Response;
 
 /// Maximum number of reports per intent.
-const CHUNK_REPORTS: usize = 1_000;
+const MAX_CHUNK_REPORTS: usize = 1_000;
 /// Number of buffered bytes at which the input is split into lines at the latest.
 const CHUNK_BYTES: usize = 512 << 10;
 /// Maximum number of buffered result chunks, for clients that send the whole stream before they read the response.
-const RESULTS_WAITING: usize = 256;
+const MAX_BUFFERED_RESULTS: usize = 256;
 
 /// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
 pub(super) fn start(call: &mut Call) -> Result {
@@ -33,14 +33,14 @@ pub(super) fn start(call: &mut Call) -> Result {
         cx: call.cx.clone(),
         head: Arc::new(head),
         route: call.route,
-        names: call.names.clone(),
+        path_params: call.path_params.clone(),
         body: Body::from(Bytes::new()),
         caller: call.caller.clone(),
         credentials: call.credentials.clone(),
         view: None,
     };
     let next_ms = call.view().state.settings.report_interval_ms;
-    let (results, waiting) = mpsc::channel::<std::io::Result<Bytes>>(RESULTS_WAITING);
+    let (results, waiting) = mpsc::channel::<std::io::Result<Bytes>>(MAX_BUFFERED_RESULTS);
     tokio::spawn(async move {
         let mut lines = Lines { call: own, results, number: 0, chunk: Vec::new(), next_ms };
         let end = tokio::time::timeout(lines.call.cx.limits.stream, lines.run(body)).await;
@@ -108,7 +108,7 @@ impl Lines {
                 Ok(report) => Line::Report(Box::new(report)),
                 Err(error) => Line::Bad { number, what: errors::message(&self.call.head, &error) },
             });
-            if self.chunk.len() >= CHUNK_REPORTS {
+            if self.chunk.len() >= MAX_CHUNK_REPORTS {
                 self.flush().await?;
             }
         }
@@ -143,7 +143,7 @@ impl Lines {
 
     async fn send(&self, text: Vec<u8>) {
         if self.results.send(Ok(text.into())).await.is_err() {
-            tracing::debug!(request = self.call.head.shown_id(), "the client of a usage stream disconnected");
+            tracing::debug!(request = self.call.head.id_text(), "the client of a usage stream disconnected");
         }
     }
 

@@ -33,12 +33,12 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    one_group(&call.view().state, call.name(0), StatusCode::OK)
+    one_group(&call.view().state, call.path_param(0), StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn delete(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = UserCommand::DeleteUserGroup { name: call.name(0).into() };
+    let command = UserCommand::DeleteUserGroup { name: call.path_param(0).into() };
     call.submit(Command::User(command), b"").await.map(|_| done())
 }
 
@@ -63,24 +63,24 @@ fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
 }
 
 pub(in crate::api::native) async fn put(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::NewUserGroup>().await?;
     let (roles, members) = (names(request.roles), names(request.members));
     let command = UserCommand::PutUserGroup { name: name.as_str().into(), roles, members };
-    let answer = call.submit(Command::User(command), &body).await?;
-    one_group(&answer.view.state, &name, StatusCode::OK)
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_group(&reply.view.state, &name, StatusCode::OK)
 }
 
 pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::UserGroupChanges>().await?;
     if let Some(both) = request.add.iter().find(|user| request.remove.contains(user)) {
-        return Err(bad_body(format!("{} is listed in both add and remove", crate::api::shown(both))));
+        return Err(bad_body(format!("{} is listed in both add and remove", crate::api::truncate(both))));
     }
     let (add, remove) = (names(request.add), names(request.remove));
     let command = UserCommand::EditUserGroup { name: name.as_str().into(), add, remove };
-    let answer = call.submit(Command::User(command), &body).await?;
-    one_group(&answer.view.state, &name, StatusCode::OK)
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_group(&reply.view.state, &name, StatusCode::OK)
 }
 
 fn known_right(right: Right) -> schema::KnownRight {
@@ -95,7 +95,7 @@ fn known_right(right: Right) -> schema::KnownRight {
 }
 
 pub(in crate::api::native) fn user_rights(call: &Call) -> Result {
-    let name = call.name(0).to_owned();
+    let name = call.path_param(0).to_owned();
     must_be_or(call, &name, Right::ManageUsers)?;
     let state = &call.view().state;
     let user = state.accounts.users.get(name.as_str()).ok_or_else(|| missing("user", &name))?;

@@ -15,36 +15,38 @@ use quartermaster_core::signing::format_name;
 use super::{algorithm, backup, job, members, name_list, pool_name, report_status, seat, token_kind};
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
-use crate::api::native::schema::{self, Event as Shown, EventTerm};
+use crate::api::native::schema::{self, Event as ApiEvent, EventTerm};
 use crate::api::refusal_messages;
 
 /// Converts an event, taking the names of pools from `state`.
 #[expect(clippy::too_many_lines, reason = "one arm for each event, and no `_` arm")]
-pub(super) fn event(event: Event, state: &State) -> Shown {
+pub(super) fn event(event: Event, state: &State) -> ApiEvent {
     let texts = |names: Vec<Name>| names.into_iter().map(Into::into).collect();
     match event {
-        Event::ClusterInitialized { cluster_id, name, settings: all, calendar, rules } => Shown::ClusterInitialized {
-            cluster_id: cluster_id.into(),
-            name: name.into(),
-            settings: settings(&all),
-            day: calendar.today.into(),
-            rules,
-        },
-        Event::SettingsChanged { settings: all } => Shown::SettingsChanged { settings: settings(&all) },
-        Event::RulesAdopted { rules } => Shown::RulesAdopted { rules },
-        Event::KeyTrusted { key } => Shown::KeyTrusted {
+        Event::ClusterInitialized { cluster_id, name, settings: all, calendar, rules } => {
+            ApiEvent::ClusterInitialized {
+                cluster_id: cluster_id.into(),
+                name: name.into(),
+                settings: settings(&all),
+                day: calendar.today.into(),
+                rules,
+            }
+        }
+        Event::SettingsChanged { settings: all } => ApiEvent::SettingsChanged { settings: settings(&all) },
+        Event::RulesAdopted { rules } => ApiEvent::RulesAdopted { rules },
+        Event::KeyTrusted { key } => ApiEvent::KeyTrusted {
             key: schema::EventKey { id: key.id.into(), algorithm: algorithm(key.algorithm), label: key.label.into() },
         },
-        Event::KeyDistrusted { key } => Shown::KeyDistrusted { key: key.into() },
-        Event::LicenseInstalled { license } => Shown::LicenseInstalled { license: self::license(&license) },
-        Event::LicenseRemoved { license } => Shown::LicenseRemoved { license: hex(&license) },
-        Event::LicenseStarted { license } => Shown::LicenseStarted { license: hex(&license) },
-        Event::LicenseExpired { license } => Shown::LicenseExpired { license: hex(&license) },
+        Event::KeyDistrusted { key } => ApiEvent::KeyDistrusted { key: key.into() },
+        Event::LicenseInstalled { license } => ApiEvent::LicenseInstalled { license: self::license(&license) },
+        Event::LicenseRemoved { license } => ApiEvent::LicenseRemoved { license: hex(&license) },
+        Event::LicenseStarted { license } => ApiEvent::LicenseStarted { license: hex(&license) },
+        Event::LicenseExpired { license } => ApiEvent::LicenseExpired { license: hex(&license) },
         Event::WarningsReset { stack, through } => {
-            Shown::WarningsReset { stack: stack.into(), through: through.into() }
+            ApiEvent::WarningsReset { stack: stack.into(), through: through.into() }
         }
-        Event::GroupActivated { group } => Shown::GroupActivated { group: group.into() },
-        Event::PoolCreated { uid, name, stack, quota, members: slaves, description, fixed } => Shown::PoolCreated {
+        Event::GroupActivated { group } => ApiEvent::GroupActivated { group: group.into() },
+        Event::PoolCreated { uid, name, stack, quota, members: slaves, description, fixed } => ApiEvent::PoolCreated {
             pool: name.into(),
             number: uid,
             stack: stack.into(),
@@ -53,27 +55,27 @@ pub(super) fn event(event: Event, state: &State) -> Shown {
             description: description.into(),
             fixed,
         },
-        Event::PoolEdited { name, quota, members: slaves, description } => Shown::PoolEdited {
+        Event::PoolEdited { name, quota, members: slaves, description } => ApiEvent::PoolEdited {
             pool: name.into(),
             quota_bytes: bytes(quota),
             slaves: members(&slaves),
             description: description.into(),
         },
-        Event::PoolDeleted { name } => Shown::PoolDeleted { pool: name.into() },
+        Event::PoolDeleted { name } => ApiEvent::PoolDeleted { pool: name.into() },
         Event::ReportCounted(counted) => report(counted, state),
-        Event::DayClosed(closed) => Shown::DayClosed {
+        Event::DayClosed(closed) => ApiEvent::DayClosed {
             day: closed.day.into(),
             totals: totals(&closed.totals, state),
             bulk_head: hex(&closed.bulk_head),
             next_day: closed.calendar.today.into(),
         },
-        Event::DaySettled { day, totals: all } => Shown::DaySettled { day: day.into(), totals: totals(&all, state) },
-        Event::SlaveEdited { slave, label } => Shown::SlaveEdited { slave: slave.into(), label: label.into() },
-        Event::SlaveForgotten { slave } => Shown::SlaveForgotten { slave: slave.into() },
+        Event::DaySettled { day, totals: all } => ApiEvent::DaySettled { day: day.into(), totals: totals(&all, state) },
+        Event::SlaveEdited { slave, label } => ApiEvent::SlaveEdited { slave: slave.into(), label: label.into() },
+        Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
         Event::Source(event) => source::event(event),
         Event::RefusalsCounted(counted) => {
             let first = refusal_messages::refusal(&counted.refusal);
-            Shown::RefusalsCounted {
+            ApiEvent::RefusalsCounted {
                 user: counted.user.into(),
                 command: counted.kind.name().into(),
                 code: first.numbers.code().into(),
@@ -81,63 +83,65 @@ pub(super) fn event(event: Event, state: &State) -> Shown {
                 count: counted.count,
             }
         }
-        Event::UserPut { name, user } => Shown::UserPut { user: name.into(), account: account(user) },
-        Event::UserBound { name, source } => Shown::UserBound { user: name.into(), source: source.map(Into::into) },
-        Event::UserDeleted { name } => Shown::UserDeleted { user: name.into() },
-        Event::RolePut { name, rights, builtin } => Shown::RolePut {
+        Event::UserPut { name, user } => ApiEvent::UserPut { user: name.into(), account: account(user) },
+        Event::UserBound { name, source } => ApiEvent::UserBound { user: name.into(), source: source.map(Into::into) },
+        Event::UserDeleted { name } => ApiEvent::UserDeleted { user: name.into() },
+        Event::RolePut { name, rights, builtin } => ApiEvent::RolePut {
             role: name.into(),
             builtin,
             rights: rights.iter().map(|right| right.name().into()).collect(),
         },
-        Event::RoleDeleted { name } => Shown::RoleDeleted { role: name.into() },
-        Event::TokenPut { token } => Shown::TokenPut { token: self::token(token) },
-        Event::TokensEnded { ids } => Shown::TokensEnded { ids },
-        Event::TokensUsed { ids } => Shown::TokensUsed { ids },
+        Event::RoleDeleted { name } => ApiEvent::RoleDeleted { role: name.into() },
+        Event::TokenPut { token } => ApiEvent::TokenPut { token: self::token(token) },
+        Event::TokensEnded { ids } => ApiEvent::TokensEnded { ids },
+        Event::TokensUsed { ids } => ApiEvent::TokensUsed { ids },
         Event::LockedOut { user, address, until } => {
-            Shown::LockedOut { user: user.into(), address: address.into(), until: until.into() }
+            ApiEvent::LockedOut { user: user.into(), address: address.into(), until: until.into() }
         }
         Event::LocksEnded { locks } => {
             let lock = |(user, address): (Name, Name)| schema::Lock { user: user.into(), address: address.into() };
-            Shown::LocksEnded { locks: locks.into_iter().map(lock).collect() }
+            ApiEvent::LocksEnded { locks: locks.into_iter().map(lock).collect() }
         }
-        Event::AdminReset { request } => Shown::AdminReset { request: hex(&request) },
-        Event::UserUnlocked { name } => Shown::UserUnlocked { user: name.into() },
-        Event::TicketCreated { ticket } => Shown::TicketCreated { node: ticket.node, expires: ticket.expires.into() },
-        Event::TicketsEnded { nodes } => Shown::TicketsEnded { nodes },
+        Event::AdminReset { request } => ApiEvent::AdminReset { request: hex(&request) },
+        Event::UserUnlocked { name } => ApiEvent::UserUnlocked { user: name.into() },
+        Event::TicketCreated { ticket } => {
+            ApiEvent::TicketCreated { node: ticket.node, expires: ticket.expires.into() }
+        }
+        Event::TicketsEnded { nodes } => ApiEvent::TicketsEnded { nodes },
         Event::NodeJoined { node, address } => {
-            Shown::NodeJoined { node, name: address.name.into(), peer: address.peer.into(), api: address.api.into() }
+            ApiEvent::NodeJoined { node, name: address.name.into(), peer: address.peer.into(), api: address.api.into() }
         }
-        Event::NodeRemoved { node } => Shown::NodeRemoved { node },
+        Event::NodeRemoved { node } => ApiEvent::NodeRemoved { node },
         Event::GapClosed { slave, epoch, range } => {
-            Shown::GapClosed { slave: slave.into(), epoch: epoch.into(), first: range.first, last: range.last }
+            ApiEvent::GapClosed { slave: slave.into(), epoch: epoch.into(), first: range.first, last: range.last }
         }
-        Event::EpochClosed { slave, epoch } => Shown::EpochClosed { slave: slave.into(), epoch: epoch.into() },
+        Event::EpochClosed { slave, epoch } => ApiEvent::EpochClosed { slave: slave.into(), epoch: epoch.into() },
         Event::CalendarChanged { calendar } => {
-            Shown::CalendarChanged { day: calendar.today.into(), ends: calendar.ends.into() }
+            ApiEvent::CalendarChanged { day: calendar.today.into(), ends: calendar.ends.into() }
         }
-        Event::StateMarked => Shown::StateMarked {},
+        Event::StateMarked => ApiEvent::StateMarked {},
         Event::Seat(event) => seat::event(event),
-        Event::UserGroupPut { name, roles } => Shown::UserGroupPut { group: name.into(), roles: name_list(&roles) },
+        Event::UserGroupPut { name, roles } => ApiEvent::UserGroupPut { group: name.into(), roles: name_list(&roles) },
         Event::UserGroupMembers { name, joined, left } => {
-            Shown::UserGroupMembers { group: name.into(), joined: texts(joined), left: texts(left) }
+            ApiEvent::UserGroupMembers { group: name.into(), joined: texts(joined), left: texts(left) }
         }
-        Event::UserGroupDeleted { name } => Shown::UserGroupDeleted { group: name.into() },
+        Event::UserGroupDeleted { name } => ApiEvent::UserGroupDeleted { group: name.into() },
         Event::Job(event) => job::event(event),
-        Event::LicenseRevoked { license, series } => Shown::LicenseRevoked {
+        Event::LicenseRevoked { license, series } => ApiEvent::LicenseRevoked {
             license: hex(&license),
             series: series
                 .map(|(format, issue)| schema::Series { format: format_name(format).into(), issue: issue.into() }),
         },
         Event::PolicySet { policy, choice } => {
-            Shown::PolicySet { policy: policy.name().into(), choice: choice.name().into() }
+            ApiEvent::PolicySet { policy: policy.name().into(), choice: choice.name().into() }
         }
         Event::TimeSet { to, calendar, wrong: _ } => {
-            Shown::TimeSet { to: to.into(), day: calendar.today.into(), ends: calendar.ends.into() }
+            ApiEvent::TimeSet { to: to.into(), day: calendar.today.into(), ends: calendar.ends.into() }
         }
-        Event::Backup(BackupEvent::Scheduled { every_ms, keep }) => Shown::BackupsScheduled { every_ms, keep },
-        Event::Backup(BackupEvent::Began { node }) => Shown::BackupBegan { node },
-        Event::Backup(BackupEvent::Ended(ended)) => Shown::BackupEnded { backup: backup(&ended) },
-        Event::ClusterRestored(restored) => Shown::ClusterRestored {
+        Event::Backup(BackupEvent::Scheduled { every_ms, keep }) => ApiEvent::BackupsScheduled { every_ms, keep },
+        Event::Backup(BackupEvent::Began { node }) => ApiEvent::BackupBegan { node },
+        Event::Backup(BackupEvent::Ended(ended)) => ApiEvent::BackupEnded { backup: backup(&ended) },
+        Event::ClusterRestored(restored) => ApiEvent::ClusterRestored {
             from: restored.from.into(),
             seq: restored.seq,
             cluster_id: restored.cluster_id.into(),
@@ -226,7 +230,7 @@ fn token(token: Token) -> schema::EventToken {
     }
 }
 
-fn report(counted: ReportCounted, state: &State) -> Shown {
+fn report(counted: ReportCounted, state: &State) -> ApiEvent {
     let (status, reason, day) = report_status(&counted.status);
     let row = |row: Row| schema::EventRow {
         bytes: row.bytes,
@@ -235,7 +239,7 @@ fn report(counted: ReportCounted, state: &State) -> Shown {
         source: row.source.into(),
         index: row.index.into(),
     };
-    Shown::ReportJudged {
+    ApiEvent::ReportJudged {
         slave: counted.slave.into(),
         sequence: counted.sequence,
         epoch: counted.epoch.into(),
@@ -252,13 +256,13 @@ fn report(counted: ReportCounted, state: &State) -> Shown {
 }
 
 fn totals(totals: &DayTotals, state: &State) -> schema::DayTotals {
-    let shown = |&DayUse { used_bytes, quota_bytes }| schema::DayUse { used_bytes, quota_bytes };
+    let convert = |&DayUse { used_bytes, quota_bytes }| schema::DayUse { used_bytes, quota_bytes };
     let name = |uid: PoolUid| pool_name(state, uid).map_or_else(|| format!("#{uid}"), ToString::to_string);
     schema::DayTotals {
         bytes: totals.bytes,
         unpooled_bytes: totals.unpooled_bytes,
         reports: totals.reports,
-        pools: totals.pools.iter().map(|(uid, used)| (name(*uid), shown(used))).collect(),
-        stacks: totals.stacks.iter().map(|(stack, used)| (stack.to_string(), shown(used))).collect(),
+        pools: totals.pools.iter().map(|(uid, used)| (name(*uid), convert(used))).collect(),
+        stacks: totals.stacks.iter().map(|(stack, used)| (stack.to_string(), convert(used))).collect(),
     }
 }

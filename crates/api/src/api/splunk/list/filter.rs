@@ -4,14 +4,14 @@
 //! match. `OR` separates alternatives, and `NOT` negates the next term. The vendor's full grammar is not public.
 
 use crate::api::error::ApiError;
-use crate::api::splunk::params::{shown, wrong};
+use crate::api::splunk::params::{truncate, wrong};
 use crate::api::splunk::render::value::{Content, Value};
 use crate::api::wildcard;
 
 /// Maximum length of a search in characters.
-const SEARCH_CHARS: usize = 1_000;
+const MAX_SEARCH_CHARS: usize = 1_000;
 /// Maximum number of terms of a search.
-const TERMS: usize = 32;
+const MAX_TERMS: usize = 32;
 
 /// Categories of messages that later versions renamed, and their new names. A search finds them by both.
 const RENAMED: [(&str, &str); 2] =
@@ -38,12 +38,12 @@ impl Search {
     /// # Errors
     /// When it is too long, a quotation does not end, or `OR` or `NOT` lacks a term.
     pub(in crate::api::splunk) fn parse(text: &str) -> Result<Search, ApiError> {
-        if text.chars().count() > SEARCH_CHARS {
-            return Err(wrong(format!("search can have at most {SEARCH_CHARS} characters.")));
+        if text.chars().count() > MAX_SEARCH_CHARS {
+            return Err(wrong(format!("search can have at most {MAX_SEARCH_CHARS} characters.")));
         }
-        let bad = |why: &str| wrong(format!("search \"{}\": {why}.", shown(text)));
+        let bad = |why: &str| wrong(format!("search \"{}\": {why}.", truncate(text)));
         let words = words(text).ok_or_else(|| bad("unterminated quote"))?;
-        if words.len() > TERMS {
+        if words.len() > MAX_TERMS {
             return Err(bad("too many terms"));
         }
         let mut any = vec![Vec::new()];
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_renamed_category_is_found_by_both_names() {
-        let shown = |search: &str| {
+        let matching = |search: &str| {
             let mut content = Content::from([("category", Value::text("orphan_slave"))]);
             let search = Search::parse(search).expect("is a search");
             let found = search.matches("id", &content);
@@ -192,20 +192,20 @@ mod tests {
             found.then(|| content["category"].sorted_by())
         };
         for search in ["", "category=orphan_slave", "category=orphan_*", "NOT category=other", "orphan"] {
-            assert_eq!(shown(search).as_deref(), Some("orphan_slave"), "{search}");
+            assert_eq!(matching(search).as_deref(), Some("orphan_slave"), "{search}");
         }
         for search in ["category=orphan_peer", "orphan_peer", "category=x OR category=*_peer"] {
-            assert_eq!(shown(search).as_deref(), Some("orphan_peer"), "{search}");
+            assert_eq!(matching(search).as_deref(), Some("orphan_peer"), "{search}");
         }
         for search in ["category!=orphan_slave", "NOT category=orphan_peer", "category=pool_violated_peer_count"] {
-            assert_eq!(shown(search), None, "{search}");
+            assert_eq!(matching(search), None, "{search}");
         }
     }
 
     #[test]
     fn invalid_searches_are_rejected() {
-        let long = "x".repeat(SEARCH_CHARS + 1);
-        let many = "x ".repeat(TERMS + 1);
+        let long = "x".repeat(MAX_SEARCH_CHARS + 1);
+        let many = "x ".repeat(MAX_TERMS + 1);
         for search in ["\"open", "OR web", "web OR", "NOT", "NOT OR x", &long, &many] {
             assert!(Search::parse(search).is_err(), "{search}");
         }

@@ -25,9 +25,9 @@ use crate::auth::Caller;
 /// Number of rows that are read before yielding to other tasks.
 const ROWS_PER_YIELD: usize = 500;
 /// Maximum number of rows in a list that is buffered in memory.
-const SHORT_ROWS: usize = 1_000;
+const MAX_SHORT_ROWS: usize = 1_000;
 /// Maximum number of rows that a sorting pass keeps, about three megabytes of names. Longer lists take several passes.
-const KEPT_ROWS: usize = 20_000;
+const MAX_KEPT_ROWS: usize = 20_000;
 
 /// The page size in the response to a client that asked for all entries, as the product writes it. Clients divide by it.
 const ALL_PER_PAGE: usize = 10_000_000;
@@ -76,7 +76,7 @@ fn is_short(request: &ListRequest) -> bool {
     let rows = request.query.count.unwrap_or(usize::MAX).min(context.size());
     // A pool names each slave that used it.
     let used_by = if request.collection.kind == Kind::Pools { state.slaves.len() } else { 0 };
-    rows.saturating_add(used_by) <= SHORT_ROWS
+    rows.saturating_add(used_by) <= MAX_SHORT_ROWS
 }
 
 type Rows<'a> = Box<dyn Iterator<Item = Row<'a>> + Send + 'a>;
@@ -108,7 +108,7 @@ async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), Go
                 page.entry(&row).await?;
             }
         }
-        Some(order) => page.in_order(&order, KEPT_ROWS).await?,
+        Some(order) => page.in_order(&order, MAX_KEPT_ROWS).await?,
     }
     render::end(request.mode, &mut writer.text, &feed);
     Ok(())

@@ -2,14 +2,14 @@
 
 use super::filter::Search;
 use crate::api::error::ApiError;
-use crate::api::splunk::params::{Args, shown, wrong};
+use crate::api::splunk::params::{Args, truncate, wrong};
 use crate::api::splunk::render::value::Content;
 use crate::api::wildcard;
 
 /// Default page size.
-const PAGE: usize = 30;
+const DEFAULT_PAGE_SIZE: usize = 30;
 /// Most field filters of a request.
-const FIELD_FILTERS: usize = 100;
+const MAX_FIELD_FILTERS: usize = 100;
 
 /// The comparison used for sorting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,8 +50,8 @@ impl ListQuery {
     /// When one of them is invalid.
     pub(in crate::api::splunk) fn from_args(args: &Args) -> Result<ListQuery, ApiError> {
         let fields: Vec<String> = args.all("f").map(str::to_owned).collect();
-        if fields.len() > FIELD_FILTERS {
-            return Err(wrong(format!("at most {FIELD_FILTERS} fields can be named with \"f\".")));
+        if fields.len() > MAX_FIELD_FILTERS {
+            return Err(wrong(format!("at most {MAX_FIELD_FILTERS} fields can be named with \"f\".")));
         }
         // `summarize` allows a shorter response, but there is nothing to omit, so it is only validated.
         args.flag("summarize")?;
@@ -59,7 +59,7 @@ impl ListQuery {
         let descending = match args.one("sort_dir")? {
             None | Some("asc" | "") => false,
             Some("desc") => true,
-            Some(other) => return Err(wrong(format!("sort_dir must be asc or desc, not \"{}\".", shown(other)))),
+            Some(other) => return Err(wrong(format!("sort_dir must be asc or desc, not \"{}\".", truncate(other)))),
         };
         let sort_mode = match args.one("sort_mode")? {
             None | Some("auto" | "") => SortMode::Auto,
@@ -69,7 +69,7 @@ impl ListQuery {
             Some(other) => {
                 return Err(wrong(format!(
                     "sort_mode must be auto, alpha, alpha_case or num, not \"{}\".",
-                    shown(other)
+                    truncate(other)
                 )));
             }
         };
@@ -95,15 +95,15 @@ impl ListQuery {
 
 /// Absent means the default page size. 0 and negative numbers mean all, because clients send -1.
 fn count(text: Option<&str>) -> Result<Option<usize>, ApiError> {
-    let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(Some(PAGE)) };
+    let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(Some(DEFAULT_PAGE_SIZE)) };
     match text.trim().parse::<i64>() {
         Ok(count) => Ok(usize::try_from(count).ok().filter(|count| *count > 0)),
-        Err(_) => Err(wrong(format!("count must be a whole number, not \"{}\"; 0 means all.", shown(text)))),
+        Err(_) => Err(wrong(format!("count must be a whole number, not \"{}\"; 0 means all.", truncate(text)))),
     }
 }
 
 fn offset(text: Option<&str>) -> Result<usize, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(0) };
     let offset = text.trim().parse::<usize>().ok();
-    offset.ok_or_else(|| wrong(format!("offset must be a non-negative whole number, not \"{}\".", shown(text))))
+    offset.ok_or_else(|| wrong(format!("offset must be a non-negative whole number, not \"{}\".", truncate(text))))
 }

@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use super::query::{ListQuery, SortMode};
 
 /// Maximum length of a sort key in characters. A pool's list of slaves can be very long.
-const KEY_CHARS: usize = 200;
+const MAX_KEY_CHARS: usize = 200;
 
 /// The direction and comparison of a sort.
 #[derive(Debug, Clone, Copy)]
@@ -53,9 +53,9 @@ impl Order {
         let value = if self.numeric {
             Compared::Number(number(text))
         } else if self.with_case {
-            Compared::Text(text.chars().take(KEY_CHARS).collect())
+            Compared::Text(text.chars().take(MAX_KEY_CHARS).collect())
         } else {
-            Compared::Text(text.chars().take(KEY_CHARS).flat_map(char::to_lowercase).collect())
+            Compared::Text(text.chars().take(MAX_KEY_CHARS).flat_map(char::to_lowercase).collect())
         };
         if self.descending { Key::Down(Reverse(value)) } else { Key::Up(value) }
     }

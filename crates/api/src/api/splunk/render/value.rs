@@ -36,14 +36,14 @@ impl Value {
     }
 
     /// Returns true if one of the texts in the value matches.
-    pub(in crate::api::splunk) fn any(&self, fits: &dyn Fn(&str) -> bool) -> bool {
+    pub(in crate::api::splunk) fn any(&self, matches: &dyn Fn(&str) -> bool) -> bool {
         match self {
-            Value::Text(text) => fits(text),
-            Value::Number(number) => fits(&number.to_string()),
-            Value::Flag(yes) => fits(if *yes { "1" } else { "0" }) || fits(if *yes { "true" } else { "false" }),
+            Value::Text(text) => matches(text),
+            Value::Number(number) => matches(&number.to_string()),
+            Value::Flag(yes) => matches(if *yes { "1" } else { "0" }) || matches(if *yes { "true" } else { "false" }),
             Value::Nothing | Value::UsedBy(_) => false,
-            Value::List(items) => items.iter().any(|item| fits(item)),
-            Value::Dict(pairs) => pairs.iter().any(|(_, value)| value.any(fits)),
+            Value::List(items) => items.iter().any(|item| matches(item)),
+            Value::Dict(pairs) => pairs.iter().any(|(_, value)| value.any(matches)),
         }
     }
 
