@@ -299,7 +299,7 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
         ("POST", usage, crowded, Some(lengths[2]), true),
     ] {
         if length == Some(lengths[2]) {
-            others.extend(std::iter::from_fn(|| offload.room_here()));
+            others.extend(std::iter::from_fn(|| offload.try_run_inline()));
         }
         let mut asked = std::pin::pin!(ask(method, path, body, length));
         tokio::select! {

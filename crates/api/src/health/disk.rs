@@ -85,7 +85,7 @@ mod tests {
         let text = |dropped_for_room| {
             let (audit_bytes, retention_bytes) = (89 << 20, 64 << 20);
             let past = ShortPast { days: 4, retention_days: 35, audit_bytes, retention_bytes, dropped_for_room };
-            short_past(&Member { short_past: Some(past), ..n1() }).expect("an item").text
+            short_history(&Member { short_past: Some(past), ..n1() }).expect("an item").text
         };
         assert!(text(false).starts_with("n1 keeps only 4 of 35 days; audit records take 89 MB of the 64 MB"));
         assert!(text(true).ends_with("of 35 days: older usage records were dropped because a disk was nearly full"));
