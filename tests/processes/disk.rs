@@ -190,7 +190,7 @@ fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
     wait_for_item(&cluster, "disk_fills_up", Some("and the node stops"));
     let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();
     assert!(forecast["days_left"].as_u64().is_some_and(|days| (10..=22).contains(&days)), "{forecast}");
-    says(&cluster.cli(&["status"]), 0, "the disk of n2 cannot hold");
+    says(&cluster.cli(&["status"]), 0, "the disk of n2 is too small for");
     wait_for_log(&cluster.nodes[1], "the disk is too small for the configured retention");
 
     disk.leave(28);

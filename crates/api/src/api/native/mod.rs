@@ -57,14 +57,14 @@ impl Dialect for Native {
     }
 
     fn is_long(head: &Head) -> bool {
-        as_of::is_asked(head) || (head.dry_run && handlers::replay::is_asked(head))
+        as_of::is_requested(head) || (head.dry_run && handlers::replay::is_requested(head))
     }
 
     async fn respond(call: &mut Call) -> Result {
         // The rare branches are boxed, so that they do not enlarge the future of every request.
-        let response = if as_of::is_asked(&call.head) {
-            Box::pin(as_of::answer(call)).await?
-        } else if call.head.dry_run || handlers::replay::is_asked(&call.head) {
+        let response = if as_of::is_requested(&call.head) {
+            Box::pin(as_of::respond(call)).await?
+        } else if call.head.dry_run || handlers::replay::is_requested(&call.head) {
             Box::pin(handlers::dry_run::respond(call)).await?
         } else {
             call.handle().await?

@@ -121,7 +121,7 @@ fn parameters(route: &Route) -> Vec<Value> {
     let mut all: Vec<Value> =
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
     let query = route.query.iter().copied().chain((route.method == "GET").then_some("consistency"));
-    let query = query.chain(super::as_of::has_past(route).then_some("at"));
+    let query = query.chain(super::as_of::is_supported(route).then_some("at"));
     all.extend(query.map(|name| {
         let (says, schema) = of_route(route, name).unwrap_or_else(|| (describe(name), kind(name)));
         json!({"name": name, "in": "query", "description": says, "schema": schema})

@@ -1,6 +1,7 @@
-//! Explains a record: the rule, its numbers, who held what, what would have made it pass, and what happened since.
+//! Explains a journal record: the rule that decided it, the relevant state at that time, what would have made it pass,
+//! and what has happened since.
 //!
-//! The record alone gives the rule and the [`Subject`]s. The state of that moment gives a table for each subject.
+//! The rule and the [`Subject`]s come from the record alone. The historical state then provides a table for each subject.
 
 mod refusals;
 mod rules;
@@ -26,16 +27,16 @@ use super::schema::Explanation;
 use crate::api::router::Result;
 use crate::api::{Call, refusal_messages};
 
-/// Most rows of a table.
-const ROWS: usize = 50;
+/// Maximum number of rows in a table.
+const MAX_ROWS: usize = 50;
 
-/// Writes a time for a sentence.
+/// Formats a time for use in a sentence.
 type TimeFormat<'a> = dyn Fn(Moment) -> String + Sync + 'a;
 
-/// What a record is about.
+/// An object or collection that a record concerns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Subject {
-    /// A seat type, and these of its holders.
+    /// A seat type and a selection of its holders.
     Seats(Name, Whose),
     SeatTypes,
     /// A session or a place in a queue.
@@ -44,7 +45,7 @@ enum Subject {
     Jobs(Name),
     Stack(Name),
     Stacks,
-    /// A pool with the others of its stack; all pools if there is none of that name.
+    /// A pool with the other pools of its stack, or all pools if none has that name.
     Pool(Name),
     Slave(Name),
     /// The slaves that report a gauge, or the use of a feature.
@@ -54,7 +55,7 @@ enum Subject {
     User(Name),
     /// The roles that give a right.
     Right(Right),
-    /// A role and who has it.
+    /// A role and its users.
     Role(Name),
     Roles,
     UserGroups,
@@ -63,7 +64,7 @@ enum Subject {
     Nodes,
 }
 
-/// Whose seats matter.
+/// Selects the relevant holders of a seat type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Whose {
     All,
@@ -73,7 +74,7 @@ enum Whose {
 }
 
 impl Subject {
-    /// Whether its tables show slaves or used bytes.
+    /// Returns true if the subject's tables show slaves or used bytes.
     const fn shows_usage(&self) -> bool {
         matches!(self, Subject::Stack(_) | Subject::Stacks | Subject::Pool(_) | Subject::Slave(_) | Subject::Gauge(_))
     }
@@ -94,7 +95,7 @@ impl Fill for Explanation {
 
     fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value) {
         let mut items = items.into_iter();
-        let room = ROWS - self.then.get(name).map_or(0, Vec::len);
+        let room = MAX_ROWS - self.then.get(name).map_or(0, Vec::len);
         items.by_ref().take(room).for_each(|item| self.then.entry(name.to_owned()).or_default().push(row(item)));
         if let rest @ 1.. = items.count() as u64 {
             *self.numbers.entry(format!("{name}_not_shown")).or_default() += rest;
@@ -102,7 +103,7 @@ impl Fill for Explanation {
     }
 }
 
-/// Explains a record, up to the end of the journal that the call sees. Empties the call's view.
+/// Explains a record, searching the journal up to the end of the call's view. Empties that view.
 pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -> Result<Explanation> {
     let zone = call.head.flag(PLAIN)?.then(|| Zone::named(&call.view().state.settings.zone));
     let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
@@ -112,7 +113,7 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
     let scope = if needs_usage { Scope::Everything } else { Scope::WithoutUsage };
     let today = &call.view().state;
     let (query, last) = (Query::new(today, When::Record(record.seq - 1), scope), today.heads.seq);
-    // While a state is held, whatever changes in it must be copied. The reply needs only its age.
+    // Holding the state would force the state machine to copy whatever it modifies. The response only needs its age.
     call.view = Some(View { state: Arc::default(), usage: Arc::default(), age: call.view().age });
     let before = match record.seq {
         1 => Ok(Arc::default()),
@@ -129,7 +130,9 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
         }
         Err(AsOfError::Forgotten { kept_from } | AsOfError::Lost { kept_from, .. }) => {
             let (seq, time) = (kept_from.seq, time(kept_from.time));
-            explanation.note = Some(format!("Who held what is known only after record {seq} of {time}."));
+            explanation.note = Some(format!(
+                "The state at that time is unknown; history is available only after record {seq} ({time})."
+            ));
             successes::warnings(&mut explanation, record, &State::default());
             since::Watch::new(record, subjects, &State::default())
         }
@@ -139,7 +142,7 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
     Ok(explanation)
 }
 
-/// What the record alone tells.
+/// Returns the part of an explanation that needs no historical state.
 fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subject>) {
     let mut explanation = Explanation::default();
     let subjects = match &record.outcome {
@@ -155,12 +158,12 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
             subjects
         }
         Outcome::Repeated { seq } => {
-            explanation.rule = format!("A request that comes again is done once: record {seq} had answered it.");
+            explanation.rule = format!("A repeated request is applied only once. Record {seq} has its result.");
             explanation.number("repeats", *seq);
             Vec::new()
         }
         Outcome::Done(events) if events.is_empty() => {
-            "The request was allowed, and nothing had to change.".clone_into(&mut explanation.rule);
+            "The request was allowed, but there was nothing to change.".clone_into(&mut explanation.rule);
             Vec::new()
         }
         Outcome::Done(_) | Outcome::Counted(_) => {

@@ -16,7 +16,7 @@ use quartermaster_core::projection::{pools, slaves};
 use serde_json::json;
 
 use super::Fill as _;
-use super::{Explanation, ROWS, Subject, Whose, rules, tables, volume};
+use super::{Explanation, MAX_ROWS, Subject, Whose, rules, tables, volume};
 use crate::api::native::journal_view::{members, pool_name, report_status};
 
 /// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
@@ -163,7 +163,7 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     explanation.number("stacks_over", totals.stacks.values().filter(|used| used.is_over()).count() as u64);
     let stacks = totals.stacks.iter().map(|(stack, used)| (format!("Stack {stack}"), used));
     let pools = totals.pools.iter().map(|(uid, used)| (format!("Pool {}", name_of(names, *uid)), used));
-    for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(ROWS) {
+    for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
         let (over, all) = (volume(over_bytes(used)), volume(used.used_bytes));
         explanation.would_pass_if.push(format!("{what} had used {over} less, or its quota had been {all}."));
     }

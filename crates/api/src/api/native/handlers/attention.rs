@@ -26,7 +26,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     let (state, usage) = (&call.view().state, &call.view().usage);
     let (mut items, mut has_leader) = (Vec::new(), true);
     // The journal does not record the health of nodes, so as-of queries omit it.
-    if !as_of::is_asked(&call.head) {
+    if !as_of::is_requested(&call.head) {
         let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));

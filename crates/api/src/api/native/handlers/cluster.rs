@@ -30,7 +30,7 @@ const MIN_TIME_STEP_MS: u64 = 1_000;
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
     let cluster = cluster(call, state);
-    Ok(Response::ok(&if as_of::is_asked(&call.head) { as_of::cluster(cluster, state) } else { cluster }))
+    Ok(Response::ok(&if as_of::is_requested(&call.head) { as_of::cluster(cluster, state) } else { cluster }))
 }
 
 pub(in crate::api::native) async fn revoke_ticket(call: &mut Call) -> Result {

@@ -63,7 +63,7 @@ impl Filter {
             return Err(BadRequest::BadQuery { name: "from", what: "must not be later than `to`".to_owned() }.into());
         }
         let (end, times_set) = (state.heads.seq + 1, state.times_set);
-        let then = as_of::is_asked(&call.head).then(|| Arc::clone(state));
+        let then = as_of::is_requested(&call.head).then(|| Arc::clone(state));
         call.view = None;
         let mut positions = 1..u64::MAX;
         if from.or(to).is_some() {

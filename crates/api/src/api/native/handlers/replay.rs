@@ -30,13 +30,13 @@ const INSTEAD_OF: &str = "instead_of";
 const MAX_METERS: usize = 100;
 
 /// Returns true if the request asks for a replay.
-pub(in crate::api::native) fn is_asked(head: &Head) -> bool {
+pub(in crate::api::native) fn is_requested(head: &Head) -> bool {
     head.param(REPLAY).is_some() || head.param(INSTEAD_OF).is_some()
 }
 
 /// Returns the number of days to replay.
 pub(super) fn days(call: &Call) -> Result<Option<u32>> {
-    if !is_asked(&call.head) {
+    if !is_requested(&call.head) {
         return Ok(None);
     }
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
