@@ -204,7 +204,7 @@ MUTANTS = [
         "crates/core/src/domain/slave/table.rs",
         "find(|number| self.get_if(*number, id).is_some());",
         "next();",
-        [["--lib", "domain::slave"]],
+        [["--test", "rules", "domain::slave"]],
     ),
     Mutant(
         "a record repeats its batch though a report was counted before",

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::record::Record;
-use quartermaster_core::domain::state::RULES_8;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::flusher::Order;
@@ -126,8 +126,8 @@ impl Watch {
 
     /// Allows early drops only under rules 8. Before that, a downgrade is possible, and older versions expect the full
     /// retention period.
-    const fn may_drop(&self, rules: u32) -> Result<(), Kept> {
-        match (self.drop_when_full, rules >= RULES_8) {
+    fn may_drop(&self, rules: u32) -> Result<(), Kept> {
+        match (self.drop_when_full, rules.drops_usage_when_full()) {
             (false, _) => Err(Kept::TurnedOff),
             (true, false) => Err(Kept::OldRules),
             (true, true) => Ok(()),
@@ -258,7 +258,7 @@ fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_core::domain::state::RULES_7;
+    use quartermaster_core::domain::state::{RULES_7, RULES_8};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use quartermaster_core::domain::checkpoint::{Loader, encode_chunks, is_about_sla
 use quartermaster_core::domain::command::Intent;
 use quartermaster_core::domain::ledger::{Applied, Ledger};
 use quartermaster_core::domain::record::{Record, Stored};
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::usage::squash;
 use quartermaster_core::projection::usage::{Sums, UsageHistory};
@@ -23,9 +23,9 @@ const STATE: u8 = 0;
 /// The tag of the projection's chunks.
 const USAGE: u8 = 1;
 /// The tag of the projection's chunks with usage by slave. Version 0.1 cannot read them, so they are only written from
-/// [`RULES_6`] on.
+/// rules 6 on.
 const SLAVES: u8 = 2;
-/// The tag of the projection's chunks with usage by hour, which is only counted from [`RULES_6`] on.
+/// The tag of the projection's chunks with usage by hour, which is only counted from rules 6 on.
 const HOURS: u8 = 3;
 /// The tag of the projection's chunks with recent usage by pool, which is only counted from rules 7 on.
 const POOL_HOURS: u8 = 4;
@@ -157,7 +157,7 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
         let pools = codec::encode(USAGE_FORMAT, &frozen.usage.pools);
         pools.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOLS, chunk))?;
     }
-    if frozen.state.rules < RULES_6 || frozen.usage.slaves.is_empty() {
+    if !frozen.state.rules.checkpoints_slave_usage() || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
     let slaves = codec::encode(USAGE_FORMAT, &frozen.usage.slaves);

@@ -3,7 +3,8 @@
 use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::zone::zone_or_utc;
@@ -27,7 +28,7 @@ pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
 /// new zone further west still has the old date.
 #[must_use]
 pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
-    let open = Day(state.calendar.today.0 + u32::from(state.rules >= RULES_7));
+    let open = Day(state.calendar.today.0 + u32::from(state.rules.defers_zone_changes()));
     let has_ended = !state.cluster_id.is_empty() && moment >= state.calendar.ends;
     has_ended.then(|| calendar(&zone_or_utc(&state.settings.zone), moment, open))
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver as _;
 use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::state::RULES_8;
+use quartermaster_core::domain::rules::Rules;
 
 use crate::log::LogHandle;
 use crate::node::shared::{Dirs, Raft, Shared};
@@ -55,7 +55,7 @@ fn history(
     History {
         bootstrap,
         has_log: has_entries || published.log.is_some(),
-        is_strict: published.state.rules >= RULES_8,
+        is_strict: published.state.rules.requires_founding_mark(),
         voters: newest.voter_ids().collect(),
         membership: index(if has_several_voters { newest } else { &published.membership }),
         only_voter_at: index(newest).filter(|_| newest.voter_ids().eq([shared.node])),

@@ -14,7 +14,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::sha256;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Unavailable;
@@ -318,7 +318,7 @@ async fn update(
     if member != *known {
         change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)?;
     }
-    if shared.published.newest().state.rules < RULES_7 {
+    if !shared.published.newest().state.rules.records_address_changes() {
         return Ok(());
     }
     // As-of queries and restores only see the addresses that are recorded in the journal.

@@ -1,7 +1,7 @@
 //! Compares cluster time with the nodes' wall clocks, and computes the time that an administrator would set.
 
 use quartermaster_core::domain::cluster::time::SetTime;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
@@ -59,7 +59,7 @@ pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
 #[must_use]
 pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
     let far = clocks_ahead_ms.unsigned_abs();
-    if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules >= RULES_6 } else { far > MAX_WAIT_MS }
+    if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules.can_set_time() } else { far > MAX_WAIT_MS }
 }
 
 /// Returns the time by the wall clocks of a majority, and the license days around it.
@@ -94,6 +94,8 @@ fn disagreement(node: u64, members: &[MemberStatus]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_core::domain::state::RULES_6;
+
     use super::*;
 
     fn members(clocks: &[Option<i64>]) -> Vec<MemberStatus> {

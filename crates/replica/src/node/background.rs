@@ -20,7 +20,7 @@ use crate::log::LogHandle;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 
 /// Interval between status requests to each peer, and the timeout of such a request.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -151,7 +151,7 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
     loop {
         let (due, has_leases) = {
             let state = &shared.published.newest().state;
-            (next_deadline(state), state.rules >= RULES_7 && !state.seats.deadlines.is_empty())
+            (next_deadline(state), state.rules.extends_leases_after_outage() && !state.seats.deadlines.is_empty())
         };
         let now = shared.clock.now();
         // No lease can be renewed until an administrator sets the time, and every batch would record another outage.

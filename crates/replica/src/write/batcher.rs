@@ -20,7 +20,7 @@ use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::Batch;
 use crate::{Unavailable, ignore, next_calendar};
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 
 /// Maximum number of intents in one log entry. Large enough that many writes share a disk sync, and small enough that
 /// applying the entry takes well under 20 ms.
@@ -271,7 +271,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
         shared.outages.note();
     }
     let outage = shared.outages.unrecorded();
-    stamp.after_outage = outage.is_some() && shared.published.newest().state.rules >= RULES_7;
+    stamp.after_outage = outage.is_some() && shared.published.newest().state.rules.extends_leases_after_outage();
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
     }
