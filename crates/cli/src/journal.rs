@@ -26,7 +26,7 @@ Examples:
   quartermaster journal verify --data-dir /var/lib/quartermaster";
 
 /// Records per page.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
@@ -124,7 +124,7 @@ impl JournalCommand {
                 ];
                 let is_filtered = filters.iter().any(|(_, value)| value.is_some());
                 let journal = |after| {
-                    let all = client.journal(after, PAGE);
+                    let all = client.journal(after, PAGE_SIZE);
                     filters.iter().fold(all, |journal, (field, value)| journal.only(field, value.as_deref()))
                 };
                 let mut printer = Printer { context, needs_header: true };

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use worker::{Tally, Worker};
 
 /// Timeout for establishing a connection; all connections are made before the measurement starts.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]
@@ -150,7 +150,7 @@ async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
             }
             Worker::connect(Arc::clone(plan), number, caller.clone()).await
         };
-        let worker = tokio::time::timeout(CONNECT, worker).await;
+        let worker = tokio::time::timeout(CONNECT_TIMEOUT, worker).await;
         workers.push(worker.map_err(|error| BenchError::new("connecting", error))??);
     }
     Ok(workers)
