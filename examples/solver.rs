@@ -38,8 +38,8 @@ async fn with_seat() -> Result<(), Box<dyn Error>> {
         solved = solve(seat.has_feature("gpu")) => solved,
         loss = seat.lost() => Err(loss.into()),
     };
-    let returned = seat.give_back().await;
-    ended.and(returned.map_err(Into::into))
+    let released = seat.release().await;
+    ended.and(released.map_err(Into::into))
 }
 
 async fn with_borrowed_seat(file: &str) -> Result<(), Box<dyn Error>> {

@@ -34,23 +34,23 @@
 //!
 //! let mut config = ClientConfig::new(["https://n1:8089", "https://n2:8089", "https://n3:8089"]);
 //! config.credential = Credential::Bearer(Secret::new("a token, read from a file"));
-//! let client = Client::new(config)?.begin_anywhere();
+//! let client = Client::new(config)?.with_random_start();
 //! let mut pace = Pace::default();
 //! for sequence in 1.. {
 //!     let report = Report {
 //!         slave: "6A4D2A0C-…".to_owned(),
-//!         epoch: Some("generated when the sequences began".to_owned()),
+//!         epoch: Some("a random id, kept with the sequence number".to_owned()),
 //!         sequence: Some(sequence),
 //!         rows: vec![Row { bytes: 1_234, sourcetype: Some("syslog".to_owned()), ..Row::default() }],
 //!         ..Report::default()
 //!     };
 //!     loop {
-//!         let answer = client.report(std::slice::from_ref(&report)).await;
-//!         tokio::time::sleep(pace.after(&answer)).await;
-//!         match answer {
-//!             Ok(answer) if answer.results[0].is_counted() => break,
+//!         let response = client.report(std::slice::from_ref(&report)).await;
+//!         tokio::time::sleep(pace.after(&response)).await;
+//!         match response {
+//!             Ok(response) if response.results[0].is_counted() => break,
 //!             // The same report would be refused again.
-//!             Ok(answer) => break eprintln!("not counted: {:?}", answer.results[0].reason),
+//!             Ok(response) => break eprintln!("not counted: {:?}", response.results[0].reason),
 //!             Err(error) if error.is_denied() => return Err(error),
 //!             Err(error) => eprintln!("will try again: {error}"),
 //!         }
@@ -115,11 +115,20 @@ pub const TIMEOUT: Duration = Duration::from_secs(15);
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Default time after which the client gives up if it cannot connect to any node, so that a wrong address fails
 /// quickly. It keeps trying while it waits for a name server.
-pub const UNREACHABLE_PATIENCE: Duration = Duration::from_millis(1_500);
+pub const UNREACHABLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout for establishing a connection, after the first lookup of the node's name.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes in a list: more are a mistake, and each costs an attempt.
-pub const NODES: usize = 32;
+pub const MAX_NODES: usize = 32;
+/// Maximum size of a response in bytes.
+pub const MAX_RESPONSE_BYTES: usize = ANSWER_BYTES;
+/// Maximum size of a seat proof in bytes.
+pub const MAX_PROOF_BYTES: usize = PROOF_BYTES;
+
+/// The original name of [`UNREACHABLE_TIMEOUT`].
+pub const UNREACHABLE_PATIENCE: Duration = UNREACHABLE_TIMEOUT;
+/// The original name of [`MAX_NODES`].
+pub const NODES: usize = MAX_NODES;
 
 /// A secret that is never printed, neither by `Debug` nor in errors.
 #[derive(Clone, PartialEq, Eq)]
@@ -176,7 +185,8 @@ pub struct ClientConfig {
     /// Timeout of one attempt. `None` means [`ATTEMPT_TIMEOUT`], but at most half of the time that is left while there are
     /// other nodes to try.
     pub attempt_timeout: Option<Duration>,
-    /// When to give up if no node can be connected to; `None` means [`UNREACHABLE_PATIENCE`].
+    /// When to give up if no node can be connected to; `None` means [`UNREACHABLE_TIMEOUT`].
+    #[doc(alias = "unreachable_timeout")]
     pub unreachable_patience: Option<Duration>,
 }
 
@@ -246,14 +256,14 @@ impl Client {
     /// See [`Client::new`].
     pub fn with_proxy(config: ClientConfig, proxy: Option<Proxy>) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
-        if !(1..=NODES).contains(&nodes.len()) {
-            return Err(ClientError::Config(format!("{} nodes are configured; 1 to {NODES} are needed", nodes.len())));
+        if !(1..=MAX_NODES).contains(&nodes.len()) {
+            return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, but got {}", nodes.len())));
         }
         if config.credential != Credential::None
             && let Some(open) = nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node))
         {
             return Err(ClientError::Config(format!(
-                "credentials are never sent over plain HTTP to another machine: {open}"
+                "cannot send credentials over plain HTTP to another machine: {open}"
             )));
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
@@ -266,7 +276,7 @@ impl Client {
             credential: config.credential,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
-            unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_PATIENCE),
+            unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_TIMEOUT),
         };
         Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })
     }
@@ -276,7 +286,7 @@ impl Client {
     /// # Errors
     /// If the reason has line breaks or other control characters.
     pub fn with_reason(self, reason: &str) -> Result<Client, ClientError> {
-        let bad = |_control| ClientError::Config("a reason must be one line of text".to_owned());
+        let bad = |_control| ClientError::Config("the reason must be a single line of text".to_owned());
         Ok(Client { reason: Some(HeaderValue::from_bytes(reason.as_bytes()).map_err(bad)?), ..self })
     }
 
@@ -303,10 +313,16 @@ impl Client {
     /// The same client, starting with a random node, so that many clients with the same list do not all use its first
     /// node.
     #[must_use]
-    pub fn begin_anywhere(self) -> Client {
-        let drawn = usize::from(uuid::Uuid::new_v4().as_bytes()[0]);
-        self.prefer(drawn % self.inner.nodes.len());
+    pub fn with_random_start(self) -> Client {
+        let random = usize::from(uuid::Uuid::new_v4().as_bytes()[0]);
+        self.prefer(random % self.inner.nodes.len());
         self
+    }
+
+    /// The original name of [`Client::with_random_start`].
+    #[must_use]
+    pub fn begin_anywhere(self) -> Client {
+        self.with_random_start()
     }
 
     /// A client with the same settings that uses only `node`.
@@ -331,7 +347,7 @@ impl Client {
             _ => is_local_http(node) && own.iter().all(is_local_http),
         };
         let nodes = nodes.iter().filter_map(|node| address(node).ok()).filter(|node| !own.contains(node));
-        let nodes: Vec<Url> = nodes.filter(is_trusted).take(NODES).collect();
+        let nodes: Vec<Url> = nodes.filter(is_trusted).take(MAX_NODES).collect();
         (!nodes.is_empty()).then(|| self.with_nodes(nodes))
     }
 
@@ -344,8 +360,8 @@ impl Client {
     }
 
     /// The same client, with a timeout of at most this.
-    fn with_timeout(&self, most: Duration) -> Client {
-        self.with_inner(Inner { timeout: self.inner.timeout.min(most), ..Inner::clone(&self.inner) })
+    fn with_timeout(&self, max: Duration) -> Client {
+        self.with_inner(Inner { timeout: self.inner.timeout.min(max), ..Inner::clone(&self.inner) })
     }
 
     fn with_inner(&self, inner: Inner) -> Client {
@@ -368,16 +384,18 @@ fn address(node: &str) -> Result<Url, ClientError> {
     let text = node.trim();
     let full = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
     let bad =
-        |why: &str| ClientError::Config(format!("`{text}` is not a node's address: {why}; use https://HOST:PORT"));
+        |why: &str| ClientError::Config(format!("invalid node address `{text}`: {why}; expected https://HOST:PORT"));
     let url = Url::parse(&full).map_err(|error| bad(&error.to_string()))?;
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(bad("neither http nor https"));
+        return Err(bad("the scheme must be http or https"));
     }
     if url.host_str().is_none_or(str::is_empty) {
-        return Err(bad("no host"));
+        return Err(bad("missing host"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(ClientError::Config("a node's address must not contain credentials; use a file".to_owned()));
+        return Err(ClientError::Config(
+            "a node address must not contain credentials; pass them separately".to_owned(),
+        ));
     }
     Ok(url)
 }

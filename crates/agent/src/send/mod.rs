@@ -92,7 +92,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
         self.login.will_read();
         // Start with a random node, so that agents do not all connect to the first one.
-        let client = (self.connect)()?.begin_anywhere();
+        let client = (self.connect)()?.with_random_start();
         self.client = Some(client.clone());
         Ok(client)
     }
@@ -131,7 +131,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             // Rebuild the client, because the CA file may have changed.
             Some(ClientError::NoNode { .. }) if self.login.has_files() => {
                 if let Ok(fresh) = (self.connect)() {
-                    self.client = Some(fresh.begin_anywhere());
+                    self.client = Some(fresh.with_random_start());
                 }
             }
             Some(_) => {}
