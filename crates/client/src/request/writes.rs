@@ -205,7 +205,12 @@ writes! {
 
     /// Sends a heartbeat for one of the caller's sessions or queue entries.
     fn beat_session(id: u64, beat: &BeatRequest) -> Seat {
-        Request::post(["sessions", &id.to_string(), "beat"]).json(beat).waiting(Duration::from_millis(beat.wait_ms))
+        let request = Request::post(["sessions", &id.to_string(), "beat"]);
+        // Heartbeats are frequent, so the optional body is left out if it would be empty.
+        if *beat == BeatRequest::default() {
+            return request;
+        }
+        request.json(beat).waiting(Duration::from_millis(beat.wait_ms))
     }
 
     /// Replaces the token of one of the caller's sessions with a new one.

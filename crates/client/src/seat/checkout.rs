@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use quartermaster_types::duration::millis;
-use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{SeatError, SeatRequest, is_unserved};
-use crate::types::{Page, Refusal, Seat, SeatAnswer, SeatState};
+use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Request};
 
 /// Maximum time that a node lets one request wait for a seat.
@@ -122,11 +121,14 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
     fn request(&self, key: &str) -> Request {
         let SeatRequest { product, workers, all_workers, wait, client, .. } = self.request;
-        let body = json!({
-            "type": product, "workers": workers, "over": if *all_workers { "refuse" } else { "clamp" },
-            "token": self.with_token, "queue": wait.is_some(), "client": client,
-        });
-        Request::post(["sessions"]).json(&body).key(key)
+        let mut body = CheckoutRequest::default();
+        body.seat_type.clone_from(product);
+        body.workers = *workers;
+        body.over = Some(if *all_workers { "refuse" } else { "clamp" }.to_owned());
+        body.token = self.with_token;
+        body.queue = wait.is_some();
+        body.client.clone_from(client);
+        Request::checkout(&body).key(key)
     }
 
     /// Requests a seat. Returns `None` if it still has to be waited for or claimed.
@@ -148,10 +150,10 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
     /// Renews the queue entry and long-polls for its seat. It uses heartbeats, because the journal keeps checkouts forever.
     async fn wait_in_queue(&mut self, entry: &Seat) -> Result<Option<SeatAnswer>, ClientError> {
+        let mut body = BeatRequest::default();
         let interval = entry.next_beat_in_ms.map_or(MAX_LONG_POLL, Duration::from_millis).min(MAX_LONG_POLL);
-        let wait = interval.min(self.deadline.duration_since(Instant::now()));
-        let beat = Request::post(["sessions", &entry.seat.to_string(), "beat"]);
-        let beat = beat.json(&json!({"wait_ms": millis(wait)})).waiting(wait);
+        body.wait_ms = millis(interval.min(self.deadline.duration_since(Instant::now())));
+        let beat = Request::beat_session(entry.seat, &body);
         if let Ok(reply) = timeout_at(self.deadline, self.client.with_timeout(interval).send(beat)).await {
             self.seat = Some(reply?.read()?);
         }
@@ -160,8 +162,10 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
     /// Gives a seat from the queue its full lease, and a token if one was requested.
     async fn renew(&self, seat: &Seat) -> Result<SeatAnswer, ClientError> {
-        let action = if self.with_token { "claim" } else { "beat" };
-        self.client.send(Request::post(["sessions", &seat.seat.to_string(), action])).await?.read()
+        if self.with_token {
+            return self.client.claim_session(seat.seat).await;
+        }
+        self.client.send(Request::beat_session(seat.seat, &BeatRequest::default())).await?.read()
     }
 
     /// Waits until the limit has room. If the seats that count against it are not visible, waits for `backoff` instead.
@@ -192,6 +196,6 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             (None, Some(key)) => client.send(self.request(key)).await?.read::<Seat>()?.seat,
             (None, None) => return Ok(()),
         };
-        client.send(Request::delete(["sessions", &id.to_string()])).await.map(drop)
+        client.return_session(id).await
     }
 }

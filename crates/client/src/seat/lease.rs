@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::checkout::{self, CLEANUP_TIMEOUT, FOREVER, Granted};
 use super::{Loss, LossReason, SeatError, SeatRequest, is_unserved};
-use crate::types::{Seat, SeatAnswer, SeatState};
+use crate::types::{BeatRequest, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Credential, Expected, ProofError, Reply, Request, Secret, Verified};
 
 /// Maximum pause after a failed renewal, and between two readings of the clocks.
@@ -201,8 +201,9 @@ impl Lease {
     /// A rejected token does not prove that the seat has ended: a claim that timed out at one node may still be applied
     /// later, and replace the token of a newer claim. In that case the seat is claimed again.
     async fn heartbeat(&mut self, timeout: Duration) -> Result<Option<Seat>, ClientError> {
-        let id = self.seat.seat.to_string();
-        match send_with_cluster_id(&self.holder.with_timeout(timeout), Request::post(["sessions", &id, "beat"])).await {
+        let id = self.seat.seat;
+        let beat = Request::beat_session(id, &BeatRequest::default());
+        match send_with_cluster_id(&self.holder.with_timeout(timeout), beat).await {
             Err(ClientError::Refused { status: 401, .. }) => {}
             result => {
                 let (reply, cluster) = result?;
@@ -214,14 +215,15 @@ impl Lease {
         let (_, cluster) = send_with_cluster_id(&user, Request::get(["whoami"])).await?;
         if cluster.zip(self.cluster.as_ref()).is_some_and(|(now, before)| now != *before) {
             // After a restore, the id may belong to somebody else's seat.
-            let found = user.send(Request::get(["sessions", &id])).await.and_then(|reply| reply.read::<Seat>());
+            let found =
+                user.send(Request::get(["sessions", &id.to_string()])).await.and_then(|reply| reply.read::<Seat>());
             match found {
                 Ok(found) if found.since == self.seat.since && found.client == self.seat.client => {}
                 Err(error) if !has_ended(&error) => return Err(error),
                 _ => return Ok(None),
             }
         }
-        let claimed: SeatAnswer = user.send(Request::post(["sessions", &id, "claim"])).await?.read()?;
+        let claimed = user.claim_session(id).await?;
         self.holder = holder(&self.user, &claimed);
         Ok(Some(claimed.seat))
     }
@@ -251,7 +253,7 @@ impl Lease {
         let both = [&self.holder, &self.user];
         let mut clients = both.as_slice();
         while let [client, others @ ..] = clients {
-            match client.with_timeout(timeout).send(Request::delete(["sessions", &self.seat.seat.to_string()])).await {
+            match client.with_timeout(timeout).return_session(self.seat.seat).await {
                 Err(ClientError::NoNode { .. }) if Instant::now() < deadline => sleep(PAUSE).await,
                 Err(ClientError::Refused { status: 401, .. }) if !self.is_lost => clients = others,
                 Err(error) if !has_ended(&error) => return Err(error),
