@@ -22,6 +22,7 @@ mod health;
 mod hostile;
 mod inputs;
 mod labels;
+mod license_issue;
 mod licensed;
 mod licenses;
 mod locks;

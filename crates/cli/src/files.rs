@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::Read as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quartermaster_replica::durable::{self, PRIVATE, PUBLIC};
 use quartermaster_types::text;
@@ -16,6 +16,14 @@ pub(super) const FILE_BYTES: usize = 64 << 20;
 
 /// The only entry of a new file system. It belongs to root and is ignored.
 pub(super) const LOST_AND_FOUND: &str = "lost+found";
+
+/// Returns the user's configuration directory for Quartermaster. As the XDG Base Directory Specification requires, a
+/// variable with a relative or empty path is ignored.
+pub(super) fn config_dir() -> Option<PathBuf> {
+    let dir = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let config = dir("XDG_CONFIG_HOME").or_else(|| Some(dir("HOME")?.join(".config")))?;
+    Some(config.join("quartermaster"))
+}
 
 /// Opens a file for reading.
 pub(super) fn open(path: &Path) -> Result<File, Failure> {

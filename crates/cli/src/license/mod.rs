@@ -1,5 +1,7 @@
 //! `license`: signs and inspects licenses offline, and manages those of a cluster.
 
+mod issue;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -31,6 +33,8 @@ pub(super) enum KeyKind {
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum LicenseCommand {
+    /// Give the cluster a quota or seats of your own, in one step
+    Issue(issue::Issue),
     /// Create an issuer's key pair (offline)
     Keygen {
         /// Key algorithm; only the elastic format needs rsa
@@ -166,6 +170,7 @@ const FIELDS: [Field; 19] = [
 impl LicenseCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
+            LicenseCommand::Issue(issue) => issue.run(context).await,
             LicenseCommand::Keygen { algorithm, out, public } => keygen(context, algorithm, out, public),
             LicenseCommand::Sign { format, key, claims, out } => {
                 let key = SigningKey::from_pem(&files::read_text(&key, MAX_KEY_BYTES)?)?;

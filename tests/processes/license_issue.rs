@@ -1,0 +1,153 @@
+//! `license issue`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Output, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::harness::{ADMIN, Cluster, PASSWORD};
+use crate::licensed::{customer, license};
+use crate::node::binary;
+
+const KEY: &str = ".config/quartermaster/issuer.pem";
+
+/// Prepares `license issue` for a user whose home directory is `home`.
+fn command(cluster: &Cluster, user: &str, home: &str, flags: &str) -> Command {
+    let mut command = Command::new(binary());
+    command.args(["license", "issue", "-o", "json", "--addr", &cluster.nodes[0].url(), "--user", user]);
+    command.arg("--password-file").arg(cluster.path("password")).args(flags.split_whitespace());
+    command.env_clear().env("HOME", cluster.path(home)).stdin(Stdio::null());
+    command
+}
+
+fn run(cluster: &Cluster, user: &str, home: &str, flags: &str) -> Output {
+    command(cluster, user, home, flags).output().expect("the binary under test runs")
+}
+
+fn issue(cluster: &Cluster, home: &str, flags: &str) -> Value {
+    let output = run(cluster, ADMIN, home, flags);
+    assert!(output.status.success(), "{flags}: {output:?}");
+    serde_json::from_slice(&output.stdout).expect("JSON")
+}
+
+fn assert_fails(output: &Output, code: i32, message: &str) {
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+}
+
+fn seats(cluster: &Cluster, seat_type: &str) -> Value {
+    cluster.get(0, &format!("/api/v1/seats/{seat_type}"))["count"].clone()
+}
+
+fn count(cluster: &Cluster, list: &str) -> usize {
+    cluster.get(0, &format!("/api/v1/{list}"))["items"].as_array().expect("a list").len()
+}
+
+#[test]
+fn sets_the_amount_instead_of_adding_to_it() {
+    let cluster = Cluster::start(1);
+    let first = issue(&cluster, "home", "--seats sim=4 --quota 100GB");
+    assert_eq!(first["key"]["created"], true);
+    assert_eq!(fs::metadata(cluster.path("home").join(KEY)).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(seats(&cluster, "sim"), 4);
+    let session = cluster.write("POST", "/api/v1/sessions", &json!({"type": "sim"}))["seat"].clone();
+
+    let again = issue(&cluster, "home", "--seats sim=4");
+    assert_eq!(again["items"][0]["action"], "unchanged");
+    assert_eq!(again["items"][0]["license"]["id"], first["items"][1]["license"]["id"]);
+
+    // An earlier amount can be set again, and other seat types and the quota are left alone.
+    for (flags, expected) in [("--seats sim=6,cad=2", 6), ("--seats sim=4", 4), ("--quota 50GB", 4)] {
+        assert_eq!(issue(&cluster, "home", flags)["items"][0]["action"], "replaced");
+        assert_eq!(seats(&cluster, "sim"), expected);
+    }
+    assert_eq!(seats(&cluster, "cad"), 2);
+    assert_eq!(cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"], 50_u64 << 30);
+    assert_eq!((count(&cluster, "licenses"), count(&cluster, "keys")), (3, 1));
+
+    // Another machine has another key, and still replaces the license.
+    issue(&cluster, "laptop", "--seats sim=5");
+    assert_eq!(seats(&cluster, "sim"), 5);
+    assert_eq!(cluster.get(0, &format!("/api/v1/sessions/{session}"))["state"], "held");
+
+    assert!(cluster.cli(&["license", "revoke", "local-seats-sim", "--series", "--yes"]).status.success());
+    issue(&cluster, "laptop", "--seats sim=3");
+    assert_eq!(seats(&cluster, "sim"), 3);
+}
+
+#[test]
+fn concurrent_runs_create_one_key_and_one_license() {
+    let cluster = Cluster::start(1);
+    std::thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| issue(&cluster, "home", "--seats sim=4"));
+        }
+    });
+    assert_eq!((count(&cluster, "licenses"), count(&cluster, "keys")), (1, 1));
+}
+
+#[test]
+fn dry_runs_and_invalid_amounts_change_nothing() {
+    let cluster = Cluster::start(1);
+    assert_eq!(issue(&cluster, "home", "--seats sim=4 --dry-run")["items"][0]["action"], "created");
+    assert!(!cluster.path("home").exists());
+    for flags in ["", "--seats sim", "--seats sim=0", "--seats =4", "--seats a=1,a=2", "--quota 0", "--quota x"] {
+        assert_eq!(run(&cluster, ADMIN, "home", flags).status.code(), Some(2), "{flags}");
+    }
+    assert!(!run(&cluster, ADMIN, "home", "--quota 1GB --seats sim=9999999999").status.success());
+    assert!(!cluster.path("home").join(KEY).exists());
+    assert_eq!((count(&cluster, "licenses"), count(&cluster, "keys")), (0, 0));
+
+    issue(&cluster, "home", "--seats sim=4");
+    let preview = issue(&cluster, "home", "--seats sim=6 --dry-run");
+    assert_eq!(preview["items"][0]["license"]["terms"][0]["count"], 6);
+    assert_eq!(seats(&cluster, "sim"), 4);
+}
+
+#[test]
+fn a_distrusted_or_damaged_key_is_reported_and_kept() {
+    let cluster = Cluster::start(1);
+    let key = issue(&cluster, "home", "--seats sim=4")["key"]["id"].clone();
+    assert!(cluster.cli(&["key", "distrust", key.as_str().unwrap(), "--yes"]).status.success());
+    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 6, "has been distrusted");
+
+    let file = cluster.path("home").join(KEY);
+    fs::write(&file, "not a key").unwrap();
+    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 2, "issuer.pem");
+    assert_eq!(fs::read_to_string(&file).unwrap(), "not a key");
+
+    fs::remove_file(&file).unwrap();
+    issue(&cluster, "home", "--seats sim=4");
+    assert_eq!(seats(&cluster, "sim"), 4);
+    assert_eq!(count(&cluster, "licenses"), 1);
+}
+
+#[test]
+fn missing_rights_are_named_and_an_administrator_can_trust_the_key() {
+    let cluster = Cluster::start(1);
+    for (name, rights) in [("reader", json!(["view"])), ("installer", json!(["view", "install_licenses"]))] {
+        cluster.write("PUT", &format!("/api/v1/roles/{name}"), &json!({"rights": rights}));
+        cluster.write("POST", "/api/v1/users", &json!({"name": name, "password": PASSWORD, "roles": [name]}));
+    }
+    let file = cluster.path("home").join(KEY);
+    assert_fails(&run(&cluster, "reader", "home", "--seats sim=4"), 4, "`install_licenses`");
+    assert!(!file.exists());
+
+    assert_fails(&run(&cluster, "installer", "home", "--seats sim=4"), 4, "`manage_trust`");
+    assert!(cluster.cli(&["key", "trust", &format!("{}.pub", file.display())]).status.success());
+    assert!(run(&cluster, "installer", "home", "--seats sim=4").status.success());
+    assert_eq!(seats(&cluster, "sim"), 4);
+}
+
+#[test]
+fn licenses_of_other_issuers_are_left_alone() {
+    let cluster = customer(1);
+    cluster.install(&cluster.signed_license("10GB"));
+    let output = run(&cluster, ADMIN, "home", "--quota 5GB");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("the total is 15 GB per day"), "{output:?}");
+    assert_eq!(cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"], 15_u64 << 30);
+
+    license(&cluster, &json!({}));
+    assert_fails(&run(&cluster, ADMIN, "home", "--seats solver=4"), 6, "a vendor licenses this seat type");
+}
