@@ -67,7 +67,7 @@ fn nodes_wait_for_all_and_then_form_one_cluster() {
 }
 
 #[test]
-fn an_empty_disk_neither_founds_nor_votes_until_it_is_replaced() {
+fn an_empty_disk_neither_bootstraps_nor_votes_until_it_is_replaced() {
     let mut trio = prepared();
     trio.start();
     let (cluster, _) = trio.formed();
@@ -88,7 +88,7 @@ fn an_empty_disk_neither_founds_nor_votes_until_it_is_replaced() {
 }
 
 #[test]
-fn two_empty_disks_found_nothing_beside_a_node_that_is_down() {
+fn two_empty_disks_do_not_bootstrap_while_the_third_node_is_down() {
     let mut trio = prepared();
     trio.start();
     trio.formed();
@@ -102,7 +102,7 @@ fn two_empty_disks_found_nothing_beside_a_node_that_is_down() {
 }
 
 #[test]
-fn first_nodes_that_all_lose_their_disks_begin_again() {
+fn initial_nodes_bootstrap_again_if_all_lose_their_disks() {
     let mut trio = prepared();
     trio.start();
     let formed = trio.formed();
@@ -115,7 +115,7 @@ fn first_nodes_that_all_lose_their_disks_begin_again() {
 }
 
 #[test]
-fn a_file_that_is_over_a_week_old_founds_nothing() {
+fn a_prepared_file_older_than_a_week_does_not_bootstrap() {
     let mut trio = prepared_with(&HOSTS[..1]);
     trio.nodes[0].days_ahead = 8;
     trio.nodes[0].start();

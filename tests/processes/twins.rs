@@ -81,7 +81,7 @@ fn expect_first_node_to_be_rejected(trio: &mut Trio, reason: &str) {
 }
 
 #[test]
-fn an_empty_first_node_founds_nothing_while_later_members_run() {
+fn an_emptied_first_node_does_not_bootstrap_while_later_members_run() {
     let mut trio = founded_alone();
     grow(&mut trio);
     lose_disk(&mut trio.nodes[0]);
@@ -91,7 +91,7 @@ fn an_empty_first_node_founds_nothing_while_later_members_run() {
 }
 
 #[test]
-fn a_renewed_file_founds_nothing() {
+fn a_renewed_prepared_file_does_not_bootstrap() {
     let mut trio = founded_alone();
     assert!(prepare(&trio, &HOSTS[..1]).status.success());
     lose_disk(&mut trio.nodes[0]);
@@ -101,7 +101,7 @@ fn a_renewed_file_founds_nothing() {
 }
 
 #[test]
-fn a_second_founding_is_rejected_and_the_real_disk_returns() {
+fn a_second_bootstrap_is_rejected_and_the_original_disk_rejoins() {
     let mut trio = founded_alone();
     grow(&mut trio);
     create_role(&trio, "real");
