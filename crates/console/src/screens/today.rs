@@ -80,18 +80,13 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
     let has_license = licenses.items.iter().any(|license| license.format != "builtin");
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
+        step("Issue a license with a quota of your own.", "quartermaster license issue --quota 100GB", has_license),
         step(
-            "Get the public key of your license's issuer, or create a key to issue your own.",
-            "quartermaster license keygen --out issuer.pem",
+            "Or, if you have a license file, trust the public key of its issuer.",
+            "quartermaster key trust issuer.pem.pub",
             has_key,
         ),
-        step("Trust the public key.", "quartermaster key trust issuer.pem.pub", has_key),
-        step(
-            "Get a license file from the issuer, or sign your own.",
-            "echo 'quota = \"100GB\"' | quartermaster license sign --key issuer.pem --claims - --out acme.lic",
-            has_license,
-        ),
-        step("Install it.", "quartermaster license add acme.lic", has_license),
+        step("Then install the file.", "quartermaster license add acme.lic", has_license),
         step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB", false),
     ];
     steps.extend(
