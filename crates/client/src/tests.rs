@@ -364,3 +364,11 @@ async fn typed_writes_carry_a_reason_and_an_idempotency_key_and_can_be_dry_runs(
     assert_eq!(header(&seen[0], "quartermaster-reason").as_deref(), Some("order 7"));
     assert!(header(&seen[0], "idempotency-key").is_some());
 }
+
+#[test]
+fn a_borrow_response_from_before_0_3_is_accepted() {
+    let body = r#"{"seat":7,"state":"borrowed","type":"sim","user":"ann","address":"127.0.0.1","client":"","workers":0,
+        "since":"2026-11-22T05:00:00.000Z","ends":"2026-11-23T05:00:00.000Z","proof":null}"#;
+    let borrow: types::BorrowAnswer = serde_json::from_str(body).expect("`shortened` is optional");
+    assert_eq!((borrow.seat.seat, borrow.shortened), (7, false));
+}

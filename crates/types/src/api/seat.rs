@@ -167,7 +167,9 @@ pub struct BorrowAnswer {
     pub seat: Seat,
     /// A signed document that can be verified offline; null if the responding node has no certificate.
     pub proof: Option<BorrowProof>,
-    /// True if the borrow ends earlier than requested because a license expires.
+    /// True if the borrow ends earlier than requested because a license expires. Not reported before version 0.3.
+    #[serde(default)]
+    #[cfg_attr(feature = "server", schema(required = true))]
     pub shortened: bool,
 }
 
