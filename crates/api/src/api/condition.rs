@@ -3,7 +3,8 @@
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::{Condition, Conditional, Object, Version};
 
 use super::error::{ApiError, BadRequest};
@@ -37,7 +38,7 @@ impl Response {
 /// Wraps a command in the precondition from the request's headers, if there is one.
 pub(super) fn conditional(head: &Head, rules: u32, command: Command) -> Result<Command, ApiError> {
     let Some(condition) = condition(head)? else { return Ok(command) };
-    if rules < RULES_7 {
+    if !rules.has_etags() {
         return Err(needs_upgrade("a conditional request").into());
     }
     Ok(Command::Conditional(Box::new(Conditional { condition, command })))

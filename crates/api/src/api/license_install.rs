@@ -6,7 +6,7 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, LicenseId};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::signing::{LicenseError, read_license};
 use quartermaster_replica::metrics;
 use quartermaster_replica::{Consistency, Reply};
@@ -30,7 +30,7 @@ impl Call {
             }
             other => other?,
         };
-        if license.needs_rules_7() && self.view().state.rules < RULES_7 {
+        if license.needs_rules_7() && !self.view().state.rules.has_extended_licenses() {
             return Err(needs_upgrade("a license with `sites`, `issue` or more than 15 seat types").into());
         }
         if let Some(terms) = license.program() {

@@ -6,7 +6,7 @@ use quartermaster_api::api::login::check_password;
 use quartermaster_api::api::response::Response;
 use quartermaster_api::auth::AuthError;
 use quartermaster_api::auth::password::ONE_TIME;
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 
@@ -79,7 +79,7 @@ impl<'a> Draft<'a> {
             call.body = token::body(self.visit, &self.values, &call.body);
         }
         let condition = match self.action.subject {
-            _ if !self.action.is_conditional() || self.visit.rules < RULES_7 => None,
+            _ if !self.action.is_conditional() || !self.visit.rules.has_etags() => None,
             Subject::New(_) => Some(("if-none-match", "*".to_owned())),
             _ => Some(("if-match", self.values.get(ETAG).to_owned())),
         };

@@ -1,7 +1,7 @@
 //! Previews an action with the API's dry run and a replay of recent days.
 
 use quartermaster_api::fields::name;
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay};
 use serde_json::Value;
 
@@ -32,12 +32,15 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
 pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block> {
     let asked: Value = serde_json::from_slice(&call.body).unwrap_or_default();
     let shrinks = |name: &str| asked[name].as_u64().is_some_and(|asked| Some(asked) < now[name].as_u64());
-    let zone = asked[name!(Settings.zone)].as_str().map(|zone| match visit.rules {
-        RULES_7.. => format!(
-            "Today still ends at {}. From then on, license days end at midnight in {zone}.",
-            visit.clock.minute(visit.clock.calendar.ends.into())
-        ),
-        _ => format!("If it is already tomorrow in {zone}, the license day closes immediately. This cannot be undone."),
+    let zone = asked[name!(Settings.zone)].as_str().map(|zone| {
+        if visit.rules.defers_zone_changes() {
+            format!(
+                "Today still ends at {}. From then on, license days end at midnight in {zone}.",
+                visit.clock.minute(visit.clock.calendar.ends.into())
+            )
+        } else {
+            format!("If it is already tomorrow in {zone}, the license day closes immediately. This cannot be undone.")
+        }
     });
     let records = (shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes))).then(|| {
         "Usage records beyond the new limit are deleted permanently, along with the historical view of those days."

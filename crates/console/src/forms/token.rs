@@ -1,7 +1,7 @@
 //! The form for a new token. The token is restricted unless the user enters their password.
 
 use bytes::Bytes;
-use quartermaster_core::domain::state::RULES_8;
+use quartermaster_core::domain::rules::Rules;
 use serde_json::Value;
 
 use super::Values;
@@ -16,18 +16,18 @@ const UNRESTRICTED: &str = "unrestricted";
 
 /// Before rules 8 there are no restricted tokens, and no password is asked for.
 pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {
-    visit.rules >= RULES_8 && values.get(UNRESTRICTED) == "true"
+    visit.rules.has_restricted_tokens() && values.get(UNRESTRICTED) == "true"
 }
 
 /// Adds the field `restricted` to the request's body.
 pub(super) fn body(visit: &Visit, values: &Values, fields: &[u8]) -> Bytes {
     let mut fields: Value = serde_json::from_slice(fields).unwrap_or_default();
-    fields["restricted"] = (visit.rules >= RULES_8 && !needs_password(visit, values)).into();
+    fields["restricted"] = (visit.rules.has_restricted_tokens() && !needs_password(visit, values)).into();
     fields.to_string().into()
 }
 
 pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
-    if visit.rules < RULES_8 {
+    if !visit.rules.has_restricted_tokens() {
         return Vec::new();
     }
     let choice = Input::new(UNRESTRICTED, "Unrestricted", Control::Checkbox).value(values.get(UNRESTRICTED));
@@ -39,7 +39,7 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
 }
 
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
-    (visit.rules < RULES_8).then(|| {
+    (!visit.rules.has_restricted_tokens()).then(|| {
         Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
             .more("Restricted tokens are available once every node is upgraded and the upgrade is finalized.")
     })

@@ -1,6 +1,6 @@
 //! The Pools screen and the pages of a single pool or slave.
 
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
 
 use super::{top, usage};
@@ -57,7 +57,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         ("Days over", window(visit, &stacks(visit).await?, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
-    let is_kept = visit.rules >= RULES_7;
+    let is_kept = visit.rules.counts_usage_by_pool();
     let more = is_kept
         .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
     let largest =

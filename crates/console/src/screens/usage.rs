@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::api::{Date, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow};
 
 use super::{pools, top};
@@ -130,7 +130,7 @@ fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
 
 /// The last month of a pool, by sourcetype where the cluster keeps that.
 pub(super) async fn of_pool(visit: &Visit, name: &str) -> Result<Block> {
-    if visit.rules < RULES_7 {
+    if !visit.rules.counts_usage_by_pool() {
         return of_one(visit, "pool", name).await;
     }
     let url = Url::api("usage/days").with("by", "sourcetype").with("pool", name).with("limit", MAX_NAMES);

@@ -124,7 +124,7 @@ pub(super) struct Row<'a> {
 
 impl Row<'_> {
     fn is(&self, state: &State, standing: LicenseStatus) -> bool {
-        self.license.standing(state, state.now) == standing
+        self.license.status(state, state.now) == standing
     }
 
     pub(super) fn whole(&self, state: &State) -> Whole {

@@ -98,7 +98,7 @@ fn render(license: &License, state: &State, in_use: &InUse) -> Value {
         limit.map(|limit| limit.min(MAX_NUMBER))
     };
     let cluster = license.terms.iter().find_map(|term| if let Term::Cluster(name) = term { Some(name) } else { None });
-    let standing = license.standing(state, state.now);
+    let standing = license.status(state, state.now);
     json!({
         "activation_date": date(license.starts),
         "cluster_name": cluster.map_or(&*state.cluster_name, |name| &**name),

@@ -8,9 +8,10 @@ use quartermaster_core::domain::event::{DayTotals, DayUse, Event};
 use quartermaster_core::domain::license::entitlement::Entitlement;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::state::Tally;
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::day;
 
@@ -210,7 +211,7 @@ impl Days {
 
     fn close(&mut self, state: &State, bytes: u64) {
         let (today, seats) = (state.calendar.today, &state.seats);
-        let held = if state.rules >= RULES_7 { Map::new() } else { seats.tallies.clone() };
+        let held = if state.rules.has_exact_seat_history() { Map::new() } else { seats.tallies.clone() };
         let carried = std::mem::replace(&mut self.carried, held);
         let peak_accounts = std::mem::take(&mut self.peak_accounts);
         if today < self.from {
@@ -240,7 +241,7 @@ impl Days {
             peak_accounts,
             ..DayFacts::default()
         };
-        if state.rules >= RULES_7 {
+        if state.rules.covers_last_day() {
             facts.entitle(&Entitlement::today(state));
         }
         self.period.days.insert(today, facts);

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::domain::name::{Hash, blake3, from_hex, hex};
 use quartermaster_core::domain::record::{Record, Stored};
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 
 use super::archive::File;
 use super::lines::{Draft, Kind};
@@ -33,7 +33,7 @@ impl Excerpt {
         if self.end.is_some() || (self.draft.is_none() && !has_begun) {
             return;
         }
-        if after.rules < RULES_6 {
+        if !after.rules.chains_record_hashes() {
             // Every cluster begins under older rules, but no row cites those first records.
             self.too_old = is_shown.then_some(after.seq).or(self.too_old);
             return;

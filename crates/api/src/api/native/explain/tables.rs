@@ -124,7 +124,7 @@ pub(super) fn license(license: &License, state: &State) -> Value {
     let accounts = license.account_grant().map(|grant| format!("{} accounts", grant.seats + grant.soft_seats));
     let levels = license.levels().filter_map(|level| Some(format!("{} {}", level.limit?, level.level)));
     json!({
-        "license": hex(&license.id), "label": license.label, "state": standing(license.standing(state, state.now)),
+        "license": hex(&license.id), "label": license.label, "state": standing(license.status(state, state.now)),
         "gives": list(volumes.chain(seats).chain(accounts).chain(levels)), "expires": license.expires.unless_never(),
     })
 }

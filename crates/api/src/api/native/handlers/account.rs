@@ -5,7 +5,8 @@ use quartermaster_core::domain::account::user::{Credential, Right, Role, Token, 
 use quartermaster_core::domain::account::{license, token_use};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::state::{RULES_6, RULES_8, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::Object;
 use quartermaster_replica::Consistency;
@@ -181,7 +182,7 @@ fn check_password(password: &str) -> Result<()> {
 /// Returns the requested change to a user's source binding. Older rules have no bindings, so removing one is a no-op.
 fn source_binding(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
     match source {
-        _ if call.view().state.rules >= RULES_8 => Ok(source.map(|source| source.map(Name::from))),
+        _ if call.view().state.rules.binds_users_to_sources() => Ok(source.map(|source| source.map(Name::from))),
         Some(Some(_)) => Err(needs_upgrade("binding a user to a source").into()),
         Some(None) | None => Ok(None),
     }
@@ -230,7 +231,7 @@ pub(in crate::api::native) async fn set_password(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     call.no_body().await?;
-    if call.view().state.rules < RULES_6 {
+    if !call.view().state.rules.can_unlock_users() {
         return Err(needs_upgrade("lifting a lockout").into());
     }
     let command = UserCommand::UnlockUser { name: name.as_str().into() };
@@ -307,7 +308,7 @@ pub(in crate::api::native) async fn create_token(call: &mut Call) -> Result {
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     must_be_or(call, &user, Right::ManageUsers)?;
     let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(DEFAULT_TOKEN_TTL_MS));
-    if request.restricted && call.view().state.rules < RULES_8 {
+    if request.restricted && !call.view().state.rules.has_restricted_tokens() {
         return Err(needs_upgrade("a restricted token").into());
     }
     let kind = if request.restricted { TokenKind::Restricted } else { TokenKind::Api };

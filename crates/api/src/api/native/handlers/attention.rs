@@ -57,7 +57,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 /// Returns a warning if the only valid licenses are the built-in ones that every cluster starts with.
 fn no_license(state: &State) -> Option<AttentionItem> {
     let mut valid =
-        state.licensing.licenses.values().filter(|one| one.standing(state, state.now) == LicenseStatus::Valid);
+        state.licensing.licenses.values().filter(|one| one.status(state, state.now) == LicenseStatus::Valid);
     let is_chosen = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
     let has_license =
         valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));

@@ -9,7 +9,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use tokio::sync::mpsc;
 
 use super::audit::{failed, signer};
@@ -93,7 +93,7 @@ fn size_of(dir: &std::path::Path) -> io::Result<u64> {
 /// Records a backup that the client has saved and verified.
 pub(in crate::api::native) async fn saved(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SavedBackup>().await?;
-    if call.view().state.rules < RULES_6 {
+    if !call.view().state.rules.has_backups() {
         return Err(needs_upgrade("recording a backup").into());
     }
     let schema::SavedBackup { node, began, seq, bytes } = request;

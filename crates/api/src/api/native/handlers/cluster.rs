@@ -10,7 +10,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
 use quartermaster_core::domain::record::Outcome;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable};
@@ -143,7 +143,7 @@ pub(in crate::api::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
     let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
     if !right {
-        if call.view().state.rules < RULES_6 {
+        if !call.view().state.rules.can_set_time() {
             return Err(needs_upgrade("setting cluster time").into());
         }
         let set = call.cx.replica.right_time()?;

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::known_as;
-use quartermaster_core::domain::state::RULES_7;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
 use quartermaster_core::projection::hours::HOURS;
@@ -111,7 +111,7 @@ fn day(call: &Call, ago: u32) -> Result<Day> {
 fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
     let Some(name) = call.head.param("pool").filter(|name| !name.is_empty()) else { return Ok(None) };
     let state = &call.view().state;
-    if state.rules < RULES_7 {
+    if !state.rules.counts_usage_by_pool() {
         return Err(needs_upgrade("usage within a pool").into());
     }
     let named = state.pools.histories.iter().filter(|(_, pool)| pool.name == name);

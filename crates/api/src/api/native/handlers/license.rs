@@ -130,7 +130,7 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
     schema::License {
         id: hex(&license.id),
         format: format_name(license.format).into(),
-        state: standing(license.standing(state, state.now)),
+        state: standing(license.status(state, state.now)),
         key: license.key.as_ref().map(ToString::to_string),
         label: license.label.to_string(),
         owner: license.owner.to_string(),
@@ -201,7 +201,7 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
         let after = after.and_then(from_hex);
         let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let walk = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, found)| {
-            let (id, state) = (hex(id), standing(found.standing(&view.state, view.state.now)));
+            let (id, state) = (hex(id), standing(found.status(&view.state, view.state.now)));
             let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
             let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
             let matches = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
@@ -270,7 +270,7 @@ fn one_group(state: &State, name: &str) -> Result {
 fn stack(stack: &Stack, state: &State) -> schema::Stack {
     let counts = |license: &License| {
         license.meters().any(|meter| meter.stack == stack.id)
-            && license.standing(state, state.now) == LicenseStatus::Valid
+            && license.status(state, state.now) == LicenseStatus::Valid
     };
     schema::Stack {
         id: stack.id.to_string(),

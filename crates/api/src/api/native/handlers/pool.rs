@@ -6,7 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::pools::{self, PoolView};
 use quartermaster_types::quantity;
@@ -99,7 +100,7 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
 
 pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::MovedSlaves>().await?;
-    if call.view().state.rules < RULES_7 {
+    if !call.view().state.rules.can_move_slaves() {
         return Err(needs_upgrade("moving slaves").into());
     }
     let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();

@@ -9,10 +9,11 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::{
     Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
 };
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::sources::{current, expiries, is_silent, meter_named};
 use quartermaster_replica::Consistency;
@@ -85,7 +86,7 @@ pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
 
 fn upgraded(call: &Call) -> Result<&State> {
     let state = &*call.view().state;
-    if state.rules < RULES_7 { Err(needs_upgrade("using sources").into()) } else { Ok(state) }
+    if !state.rules.has_sources() { Err(needs_upgrade("using sources").into()) } else { Ok(state) }
 }
 
 fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter]) -> Description {

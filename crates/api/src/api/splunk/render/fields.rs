@@ -88,7 +88,7 @@ fn seconds(moment: Moment) -> Value {
 }
 
 fn of_license(license: &License, state: &State) -> Content {
-    let status = match license.standing(state, state.now) {
+    let status = match license.status(state, state.now) {
         LicenseStatus::Valid => "VALID",
         // There are only two statuses, and a license that does not count must not look valid.
         LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "EXPIRED",
@@ -129,7 +129,7 @@ const fn feature(status: FeatureStatus) -> &'static str {
 fn keys_in_use(state: &State) -> Vec<&License> {
     let counts = |license: &&License| {
         license.meters().any(|meter| meter.group == state.licensing.active_group)
-            && license.standing(state, state.now) == LicenseStatus::Valid
+            && license.status(state, state.now) == LicenseStatus::Valid
     };
     state.licensing.licenses.values().map(AsRef::as_ref).filter(counts).collect()
 }
