@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use quartermaster_agent::AgentError;
 use quartermaster_api::api::refusal_messages::for_people;
-use quartermaster_client::{Attempt, ClientError, host_of};
+use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of};
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
 use quartermaster_replica::identity::IdentityError;
@@ -192,21 +192,21 @@ impl From<ClientError> for Failure {
 }
 
 fn unreachable_hint(tried: &[Attempt]) -> String {
-    let find = |word: &str| tried.iter().find(|attempt| attempt.why.contains(word));
-    let hint = if let Some(attempt) = find("not valid for name") {
+    let find = |kind| tried.iter().find(|attempt| attempt.kind() == kind);
+    let hint = if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
         let host = host_of(&attempt.node).unwrap_or_else(|_no_url| attempt.node.clone());
         return format!(
             "the node's certificate has no name {host}: use one that it has, or renew it by `quartermaster cluster \
              cert … --host {host}`"
         );
-    } else if find("certificate expired").is_some() {
+    } else if find(AttemptKind::CertificateExpired).is_some() {
         "the node's certificate has expired, or this machine's clock is ahead: check `date`, then renew the certificate \
          by `quartermaster cluster cert`"
-    } else if find("certificate not valid yet").is_some() {
+    } else if find(AttemptKind::CertificateNotYetValid).is_some() {
         "the node's certificate is not valid yet: this machine's clock is behind, check `date`"
-    } else if find("certificate").is_some() || find("UnknownIssuer").is_some() {
+    } else if find(AttemptKind::CertificateUntrusted).is_some() {
         "name the cluster's CA: --ca ca.pem, or QUARTERMASTER_CA"
-    } else if find("InvalidContentType").is_some() || find("corrupt message").is_some() {
+    } else if find(AttemptKind::NotTls).is_some() {
         "that node speaks plain HTTP: use http:// in --addr"
     } else {
         "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
-use super::error::cause;
+use super::attempt::cause;
 use super::{Client, ClientError, Request};
 
 /// How long a node may take until the next piece arrives: it may have to read a slow disk.

@@ -6,16 +6,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Attempt;
 use super::types::Refusal;
-
-/// A failed attempt to send a request to a node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Attempt {
-    /// The node's address.
-    pub node: String,
-    /// Why it failed.
-    pub why: String,
-}
 
 /// An error as returned by the API.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -145,19 +137,3 @@ impl fmt::Display for ClientError {
 }
 
 impl std::error::Error for ClientError {}
-
-/// The root cause of a failed connection or transfer, without the URL and the wrapping errors.
-pub(crate) fn cause(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return if error.is_connect() { "no connection in time" } else { "no response in time" }.to_owned();
-    }
-    let mut deepest: &dyn std::error::Error = error;
-    while let Some(source) = deepest.source() {
-        deepest = source;
-    }
-    let text = deepest.to_string();
-    // the operating system's error number does not help people
-    let text = text.split(" (os error").next().unwrap_or(&text);
-    let mut chars = text.chars();
-    chars.next().map_or_else(String::new, |first| first.to_lowercase().chain(chars).collect())
-}

@@ -64,6 +64,7 @@
 
 #![warn(missing_docs)]
 
+mod attempt;
 mod cluster;
 mod download;
 mod error;
@@ -89,9 +90,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 #[doc(hidden)]
+pub use attempt::find_cause;
+pub use attempt::{Attempt, AttemptKind};
+#[doc(hidden)]
 pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
 pub use download::Download;
-pub use error::{ApiError, Attempt, ClientError};
+pub use error::{ApiError, ClientError};
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
 pub use names::CachingResolver;

@@ -8,7 +8,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValu
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::error::cause;
+use super::attempt::cause;
 use super::{
     ATTEMPT_TIMEOUT, AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url,
 };

@@ -2,9 +2,11 @@
 
 use std::error::Error;
 
+use quartermaster_client::find_cause;
 use quartermaster_types::api::SourceProblem as Problem;
 use reqwest::header::{ACCEPT, AUTHORIZATION};
 use reqwest::{RequestBuilder, StatusCode};
+use rustls::CertificateError;
 use serde_json::Value;
 
 use super::shape::Shape;
@@ -59,11 +61,13 @@ impl Reader {
 /// Returns the innermost error: those around it only say that a request has failed.
 fn cause(error: &(dyn Error + 'static)) -> String {
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
-    if cause.contains("CaUsedAsEndEntity") {
-        "the certificate is self-signed: set certificate_sha256 instead of ca".to_owned()
-    } else if cause.contains("peer certificate") {
-        format!("{cause}; set ca or certificate_sha256")
-    } else {
-        cause
+    match find_cause(error) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::Other(other)))
+            if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)) =>
+        {
+            "the certificate is self-signed: set certificate_sha256 instead of ca".to_owned()
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => format!("{cause}; set ca or certificate_sha256"),
+        _ => cause,
     }
 }

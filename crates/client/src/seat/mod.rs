@@ -90,7 +90,7 @@ impl SeatError {
         };
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. }));
         let is_untrusted = matches!(error, ClientError::NoNode { tried }
-            if !tried.is_empty() && tried.iter().all(|attempt| attempt.why.contains("invalid peer certificate")));
+            if !tried.is_empty() && tried.iter().all(|attempt| attempt.kind().is_certificate_error()));
         is_full || checkout::is_limit(error) || (is_unserved(error) && !is_untrusted)
     }
 }
