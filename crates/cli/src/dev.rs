@@ -10,10 +10,10 @@ use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_server::config::{Manual, NodeConfig, Settings};
-use quartermaster_server::node;
+use quartermaster_server::node::{self, Member};
+use quartermaster_server::setup::{self, NewCluster};
 use serde_json::json;
 
-use super::cluster::found::{Init, hash};
 use super::{Failure, files, now, print};
 
 const ADMIN: &str = "admin";
@@ -35,15 +35,21 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
     let config = NodeConfig { manual, ..settings.decide(dir.path().join("node"))? };
     let host = Some(config.listen.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
     let scheme = if config.plain_http { "http" } else { "https" };
-    let init = Init::alone(
-        &config.data_dir,
-        dir.path(),
-        format!("{scheme}://{}", SocketAddr::new(host, config.listen.port())),
-    );
+    let url = format!("{scheme}://{}", SocketAddr::new(host, config.listen.port()));
+    let cluster = NewCluster {
+        data_dir: config.data_dir.clone(),
+        operator_dir: dir.path().to_owned(),
+        name: "dev".to_owned(),
+        zone: "UTC".to_owned(),
+        admin: ADMIN.to_owned(),
+        node: Member { name: "n1".to_owned(), peer: "127.0.0.1:8090".to_owned(), api: url.clone() },
+        hosts: setup::certificate_hosts(Vec::new(), &url)?,
+    };
     let password = uuid::Uuid::new_v4().simple().to_string();
-    files::make_empty_dir(&config.data_dir)?;
-    init.write(&init.certified_hosts()?, hash(&password)?)?;
-    let (url, home, has_tls) = (init.api, dir.path().to_owned(), !config.plain_http);
+    setup::dirs::create_empty(&config.data_dir)?;
+    cluster.write(&setup::new_authority()?, setup::hash_password(&password)?)?;
+    let home = dir.path().to_owned();
+    let has_tls = !config.plain_http;
     std::thread::spawn(move || {
         if let Err(failure) =
             super::runtime().and_then(|runtime| runtime.block_on(install_sample(&url, &password, &home)))

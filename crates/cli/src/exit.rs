@@ -5,12 +5,14 @@ use std::process::ExitCode;
 
 use quartermaster_agent::AgentError;
 use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_api::auth::password::PasswordError;
 use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of};
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
 use quartermaster_replica::identity::IdentityError;
 use quartermaster_server::config::ConfigError;
 use quartermaster_server::node::NodeError;
+use quartermaster_server::setup::SetupError;
 
 /// The exit codes, as `--help` shows them.
 pub(super) const TABLE: &str = "\
@@ -265,6 +267,27 @@ impl From<AgentError> for Failure {
 impl From<NodeError> for Failure {
     fn from(error: NodeError) -> Failure {
         Failure::failed(error.to_string())
+    }
+}
+
+impl From<SetupError> for Failure {
+    fn from(error: SetupError) -> Failure {
+        let message = error.to_string();
+        match error {
+            SetupError::Invalid(_)
+            | SetupError::File { .. }
+            | SetupError::Config(_)
+            | SetupError::Identity(_)
+            | SetupError::Password(PasswordError::Length(_)) => Failure::usage(message),
+            SetupError::Sync { .. } | SetupError::Random(_) | SetupError::Password(_) | SetupError::Node(_) => {
+                Failure::failed(message)
+            }
+            SetupError::Client(error) => error.into(),
+            SetupError::RemovalUnconfirmed { source, .. } => {
+                Failure { tried: Failure::from(*source).tried, ..Failure::usage(message) }
+            }
+            SetupError::WithHint { source, hint } => Failure::from(*source).hint(hint),
+        }
     }
 }
 

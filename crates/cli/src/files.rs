@@ -1,21 +1,20 @@
 //! File access for commands: reads have a size limit, and files with secrets are readable only by their owner.
 
 use std::borrow::Cow;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File};
 use std::io::Read as _;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 
 use quartermaster_replica::durable::{self, PRIVATE, PUBLIC};
+use quartermaster_server::setup::dirs::LOST_AND_FOUND;
+pub(super) use quartermaster_server::setup::dirs::lock;
 use quartermaster_types::text;
 
 use super::Failure;
 
 /// Maximum size of an input file, unless the command sets a lower limit.
 pub(super) const FILE_BYTES: usize = 64 << 20;
-
-/// The only entry of a new file system. It belongs to root and is ignored.
-pub(super) const LOST_AND_FOUND: &str = "lost+found";
 
 /// Returns the user's configuration directory for Quartermaster. As the XDG Base Directory Specification requires, a
 /// variable with a relative or empty path is ignored.
@@ -29,14 +28,6 @@ pub(super) fn config_dir() -> Option<PathBuf> {
 pub(super) fn open(path: &Path) -> Result<File, Failure> {
     let file = if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { File::open(path) };
     file.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
-}
-
-/// Locks a file or directory until it is closed. Succeeds without a lock if the file system does not support locking.
-pub(super) fn lock(file: File) -> std::io::Result<File> {
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(std::io::Error::other("in use by another command")),
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
-    }
 }
 
 /// Returns the directory that contains `file`.
@@ -83,26 +74,6 @@ pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
     Failure::usage(format!("cannot write {}: {error}", path.display()))
 }
 
-/// Creates a directory that only its owner can access. An existing one must be empty.
-pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::usage(format!("cannot create {}: {error}", path.display()));
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
-    match fs::read_dir(path)
-        .map_err(failed)?
-        .find(|entry| !entry.as_ref().is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND))
-    {
-        None => Ok(()),
-        Some(_) => {
-            Err(Failure::usage(format!("{} is not empty", path.display())).hint("choose a new or empty directory"))
-        }
-    }
-}
-
-/// Makes the entries of a directory durable.
-pub(super) fn sync_dir(path: &Path) -> Result<(), Failure> {
-    durable::sync_dir(path).map_err(|error| Failure::failed(format!("cannot sync {}: {error}", path.display())))
-}
-
 /// Recursively changes the owner of `path` to that of the data directory. The command may run as root, but the
 /// service's user must be able to write there.
 pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failure> {
@@ -142,7 +113,5 @@ mod tests {
         assert!(write_new(&path, b"two", true).is_err());
         assert_eq!(read_text(&path, 3).expect("read"), "one");
         assert!(read(&path, 2).is_err());
-        assert!(make_empty_dir(dir.path()).is_err());
-        assert!(make_empty_dir(&dir.path().join("a/b")).is_ok());
     }
 }

@@ -6,9 +6,9 @@ use clap::Args;
 use quartermaster_replica::durable;
 use quartermaster_server::config::{Manual, NodeConfig, NodeFile, Settings};
 use quartermaster_server::node;
+use quartermaster_server::setup::form::Form;
+use quartermaster_server::setup::{self, bootstrap};
 
-use super::cluster::form::Form;
-use super::cluster::{begun, bootstrap};
 use super::{Failure, dev};
 
 const EXAMPLES: &str = "\
@@ -61,13 +61,13 @@ impl Serve {
                 None => error.into(),
             })?;
         }
-        begun::remove_stale_marker(&data_dir)?;
+        setup::remove_stale_marker(&data_dir)?;
         // It may just have been moved from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);
         let config = NodeConfig { manual, ..settings.decide(data_dir)? };
         match (self.form.plan(&config)?, prepared) {
-            (Some(plan), _) => node::run_forming(&config, Some(plan.form())),
-            (None, Some(file)) => bootstrap::serve(&config, &file),
+            (Some(plan), _) => Ok(plan.serve(&config)?),
+            (None, Some(file)) => Ok(bootstrap::serve(&config, &file)?),
             (None, None) => Ok(node::run(config)?),
         }
     }

@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
 use quartermaster_server::config::NodeFile;
+use quartermaster_server::setup::{api_host, certificate_hosts, certify, is_authority_of, with_loopback};
 use serde_json::json;
 
-use super::found::certify;
-use super::{host, hosts, is_authority_of, with_loopback};
 use crate::print::{Field, Kind};
 use crate::{Context, Failure};
 
@@ -66,8 +65,8 @@ impl Cert {
                 let present = NodeIdentity::load(&identity)
                     .and_then(|old| quartermaster_replica::identity::hosts(&old.api.certificate));
                 let present = present.unwrap_or_default();
-                let host = host(&file.api)?;
-                (file.node, identity, hosts([present, self.hosts, vec![host]].concat(), &file.api)?)
+                let host = api_host(&file.api)?;
+                (file.node, identity, certificate_hosts([present, self.hosts, vec![host]].concat(), &file.api)?)
             }
             (None, Some(node), Some(dir)) if !self.hosts.is_empty() => (node, dir, with_loopback(self.hosts)),
             _ => return Err(Failure::usage("--node needs --out-dir and at least one --host")),

@@ -1,16 +1,12 @@
 //! `cluster`: creates a cluster, joins it and changes its members.
 
-pub(super) mod begun;
-pub(super) mod bootstrap;
 mod cert;
-pub(super) mod form;
-pub(super) mod found;
+mod init;
 mod next_step;
 mod prepare;
 mod rescue;
 mod reset_admin;
 mod restore;
-mod setup_dir;
 mod ticket;
 pub(super) mod time;
 pub(super) mod upgrade;
@@ -22,11 +18,10 @@ use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_api::health;
 use quartermaster_client::types::{Cluster, MemberRole};
-use quartermaster_client::{Client, ClientError, Request, host_of};
-use quartermaster_core::domain::name::{check_new_name, hex};
-use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_replica::identity::{self, ClusterCa, NodeIdentity};
-use quartermaster_server::config::NodeFile;
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::name::hex;
+use quartermaster_replica::identity;
+use quartermaster_server::setup::{api_host, check_peer};
 use quartermaster_types::duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -52,7 +47,7 @@ pub(super) enum ClusterCommand {
     /// Write a file for each node, from which nodes form a cluster; later: add nodes, replace one, renew certificates
     Prepare(Box<prepare::Prepare>),
     /// Create a cluster: its certificate authority, first node and first administrator (offline)
-    Init(Box<found::Init>),
+    Init(Box<init::Init>),
     /// Create a one-time ticket that lets a new node join
     Ticket(ticket::TicketArgs),
     /// Join a cluster with a ticket, and create the new node's data directory
@@ -164,7 +159,7 @@ impl ClusterCommand {
             ClusterCommand::Time(time) => time.run(context).await,
             ClusterCommand::Update { node, peer, api } => {
                 peer.as_deref().map(check_peer).transpose()?;
-                api.as_deref().map(host).transpose()?;
+                api.as_deref().map(api_host).transpose()?;
                 let client = context.client.connect()?;
                 let path = ["cluster".to_owned(), "members".to_owned(), node_id(&client, &node).await?.to_string()];
                 let request = Request::patch(path).json(&json!({ "peer": peer, "api": api }));
@@ -267,49 +262,4 @@ async fn lag(client: &Client, node: u64) -> Option<u64> {
     let cluster = status::cluster(client).await.ok()?;
     let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
     Some(health::furthest(&cluster) - own.unwrap_or(0))
-}
-
-/// The host names for the certificate of a node's API: those given, or else the host in `api`, and loopback.
-fn hosts(given: Vec<String>, api: &str) -> Result<Vec<String>, Failure> {
-    let host = host(api)?;
-    Ok(with_loopback(if given.is_empty() { vec![host] } else { given }))
-}
-
-/// Adds the names of loopback, which every certificate has: commands on the node's own machine use them.
-fn with_loopback(mut hosts: Vec<String>) -> Vec<String> {
-    hosts.extend(["127.0.0.1", "::1", "localhost"].map(str::to_owned));
-    hosts.sort();
-    hosts.dedup();
-    hosts
-}
-
-/// The host of an API's URL. The URL must have a scheme, because other nodes and clients receive it unchanged.
-fn host(api: &str) -> Result<String, Failure> {
-    let bad =
-        |why: &str| Failure::usage(format!("--api {api}: {why}")).hint("write for example https://10.0.0.11:8089");
-    if !api.contains("://") {
-        return Err(bad("not a URL"));
-    }
-    host_of(api).map_err(|error| bad(&error.to_string()))
-}
-
-/// Whether the CA is that of a node's cluster: by the name in the node's certificate, or by the cluster's id.
-fn is_authority_of(authority: &ClusterCa, data_dir: &Path, file: &NodeFile) -> bool {
-    let certified = NodeIdentity::load(&data_dir.join("identity")).and_then(|identity| identity.name());
-    authority.is_of(&file.cluster) || certified.is_ok_and(|name| authority.is_of(&name.cluster))
-}
-
-/// Whether an administrator can have this name and sign in with it.
-fn check_admin(name: &str) -> Result<(), Failure> {
-    let why = "1 to 100 characters, no `/`, no colon, no control characters and no blanks around it";
-    check_new_name(NEWEST_RULES, "user", name).map_err(|_refusal| Failure::usage(format!("--admin {name}: {why}")))
-}
-
-/// Whether `peer` is a host and a port.
-fn check_peer(peer: &str) -> Result<(), Failure> {
-    if quartermaster_server::config::is_host_and_port(peer) {
-        Ok(())
-    } else {
-        Err(Failure::usage(format!("--peer {peer}: not HOST:PORT")))
-    }
 }

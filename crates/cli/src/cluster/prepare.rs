@@ -10,13 +10,12 @@ use quartermaster_client::{Client, Request, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
 use quartermaster_replica::identity::{ClusterCa, Founding, Prepared, Secret, Ticket, TicketMember, wall_clock};
-use quartermaster_server::node;
+use quartermaster_server::setup::{
+    SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex, with_loopback,
+};
 use serde_json::{Value, json};
 
-use super::found::{certify, hash};
-use super::setup_dir::make_dir;
-use super::ticket::{self, SECRET_BYTES, random_hex};
-use super::with_loopback;
+use super::ticket;
 use crate::new_credential::revoke_ticket;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ask, files, status};
@@ -81,7 +80,7 @@ pub(crate) struct Prepare {
 impl Prepare {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let members = self.members()?;
-        make_dir(&self.out_dir)?;
+        dirs::create(&self.out_dir)?;
         let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
             self.for_living_cluster(context, members).await?
         } else {
@@ -116,21 +115,15 @@ impl Prepare {
     }
 
     fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
-        if !is_name(&self.name) {
-            return Err(Failure::usage("--name: 1 to 100 characters, no `/` and no control characters"));
-        }
-        if !node::is_zone(&self.zone) {
-            return Err(
-                Failure::usage(format!("--zone {}: no such zone", self.zone)).hint("write for example Europe/Berlin")
-            );
-        }
+        check_name("--name", &self.name)?;
+        check_zone(&self.zone)?;
         let given = self.admin_password_file.as_deref().map(|file| ask::read_secret(file, "password")).transpose()?;
         let password = given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned()))?;
         let mut founding = Some(Founding {
             name: self.name.clone(),
             zone: self.zone.clone(),
             admin: ADMIN.to_owned(),
-            password: Secret::new(hash(&password)?.to_string()),
+            password: Secret::new(hash_password(&password)?.to_string()),
             until: (wall_clock() + VALID).timestamp(),
         });
         let (cluster, secret) = (uuid::Uuid::new_v4().to_string(), Secret::new(random_hex(SECRET_BYTES)?));
@@ -145,7 +138,7 @@ impl Prepare {
         let password_file =
             self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
         if given.is_none() {
-            make_dir(&self.operator_dir)?;
+            dirs::create(&self.operator_dir)?;
             files::write_whole(&password_file, format!("{password}\n").as_bytes())?;
         }
         // last, because with it the next run takes the cluster for a living one
@@ -204,7 +197,7 @@ impl Prepare {
             }
         }
         if let Some(founder) = cluster.members.iter().find(|member| self.can_found_alone(member)) {
-            let host = super::host(&founder.api)?;
+            let host = api_host(&founder.api)?;
             context.out.say(&format!(
                 "note: the file of {} can still found a cluster on an empty disk while the other nodes are down; replace \
                  it with one from `quartermaster cluster prepare {host}`",
@@ -223,7 +216,7 @@ impl Prepare {
     }
 
     fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
-        Ok(with_loopback([vec![super::host(&own.api)?], self.hosts.clone(), earlier].concat()))
+        Ok(with_loopback([vec![api_host(&own.api)?], self.hosts.clone(), earlier].concat()))
     }
 
     fn file(&self, name: &str) -> PathBuf {

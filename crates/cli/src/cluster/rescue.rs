@@ -11,10 +11,10 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::identity::ClusterCa;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
+use quartermaster_server::setup::is_authority_of;
 use serde_json::json;
 use tokio::runtime::Handle;
 
-use super::is_authority_of;
 use super::restore::warn_of_lost_usage;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, blocking, files};

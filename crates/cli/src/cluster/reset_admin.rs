@@ -6,10 +6,9 @@ use std::path::PathBuf;
 use clap::Args;
 use quartermaster_replica::identity::{AdminReset, ClusterCa, NodeIdentity, Secret};
 use quartermaster_server::config::NodeFile;
+use quartermaster_server::setup::{check_admin, hash_password, is_authority_of};
 use serde_json::json;
 
-use super::found::hash;
-use super::{check_admin, is_authority_of};
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ask, files};
 
@@ -49,7 +48,7 @@ impl ResetAdmin {
             (None, None) => return Err(Failure::usage("--data-dir or --out is missing")),
         };
         let password = ask::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
-        let password = Secret::new(hash(password.expose())?.to_string());
+        let password = Secret::new(hash_password(password.expose())?.to_string());
         let request = AdminReset::sign(&authority, self.admin.clone(), password)?;
         if let Some(data_dir) = &self.data_dir {
             let trusted = NodeIdentity::load(&data_dir.join("identity"))?.ca;

@@ -7,18 +7,15 @@ use clap::Args;
 use quartermaster_api::backup::{Contents, StartError, make_log, write_first_command};
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
-use quartermaster_core::domain::name::is_name;
 use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_replica::identity::ClusterCa;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node::{self, Member};
+use quartermaster_server::setup::{EmptyDir, certificate_hosts, certify, check_name, check_peer, write_node};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use super::begun::EmptyDir;
-use super::found::{certify, write_node};
 use super::next_step::NewNode;
-use super::{check_peer, hosts};
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, backup, blocking, files};
 
@@ -63,18 +60,16 @@ const FIELDS: [Field; 5] = [
 
 impl Restore {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        if !is_name(&self.node_name) {
-            return Err(Failure::usage("--node-name: 1 to 100 characters, no `/` and no control characters"));
-        }
+        check_name("--node-name", &self.node_name)?;
         check_peer(&self.peer)?;
-        let hosts = hosts(self.hosts.clone(), &self.api)?;
+        let hosts = certificate_hosts(self.hosts.clone(), &self.api)?;
         let authority = ClusterCa::load(&self.operator_dir)?;
         // a backup from before the CA was replaced is checked by the old one
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
         let (end_tokens, data_dir) = (self.end_tokens, self.data_dir.clone());
         let (peer, api) = (self.peer.clone(), self.api.clone());
         let output = blocking(move || {
-            let (file, dir) = (files::open(&self.file)?, EmptyDir::make(&self.data_dir)?);
+            let (file, dir) = (files::open(&self.file)?, EmptyDir::create(&self.data_dir)?);
             dir.fill(NodeFile::RESTORE_BEGUN, "", || self.restore(file, authority, &trusted, &hosts))
         })
         .await?;
@@ -141,15 +136,7 @@ impl Restore {
         let answering: Vec<String> = answering.into_iter().map(|old| format!("{} at {}", old.name, old.peer)).collect();
         let identity = certify(&authority, id, hosts)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
-        let file = NodeFile {
-            cluster,
-            node: id,
-            name: self.node_name,
-            peer: self.peer,
-            api: self.api,
-            needs_a_quartermaster_that_knows_rules: None,
-        };
-        write_node(dir, &identity, &file)?;
+        let file = write_node(dir, &identity, &cluster, id, &first.address)?;
         Ok(json!({
             "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
             "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": id,

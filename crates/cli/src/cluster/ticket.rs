@@ -1,28 +1,22 @@
 //! Adds a node to a cluster: the operator creates a ticket, and the new node joins with it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_client::{Client, Request, types};
+use quartermaster_client::{Client, types};
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_core::domain::name::{hex, is_name, sha256};
-use quartermaster_replica::identity::{ClusterCa, Secret, Ticket, TicketMember};
+use quartermaster_replica::identity::{ClusterCa, Ticket};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
+use quartermaster_server::setup::{EmptyDir, Grant, api_host, check_name, check_peer, with_loopback, write_joined};
 use quartermaster_types::duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::begun::EmptyDir;
-use super::found::{certify, write_node};
 use super::next_step::NewNode;
-use super::{check_peer, host, with_loopback};
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, new_credential};
-
-/// Random bytes of a ticket's secret.
-pub(super) const SECRET_BYTES: usize = 32;
 
 /// Creates a ticket.
 #[derive(Debug, Args)]
@@ -92,15 +86,13 @@ pub(crate) struct Join {
 impl Join {
     /// Adds the node to the cluster, then creates its data directory.
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        if !is_name(&self.node_name) {
-            return Err(Failure::usage("--node-name: 1 to 100 characters, no `/` and no control characters"));
-        }
+        check_name("--node-name", &self.node_name)?;
         check_peer(&self.peer)?;
-        host(&self.api)?;
+        api_host(&self.api)?;
         let ticket = Ticket::read(&self.ticket)?;
         // An interrupted join needs it again.
         quartermaster_replica::durable::sync_foreign(&self.ticket);
-        let dir = EmptyDir::make(&self.data_dir)?;
+        let dir = EmptyDir::create(&self.data_dir)?;
         let address = NodeAddress {
             name: self.node_name.as_str().into(),
             peer: self.peer.as_str().into(),
@@ -128,65 +120,17 @@ impl Join {
     }
 }
 
-/// Random bytes in hexadecimal.
-pub(super) fn random_hex(bytes: usize) -> Result<String, Failure> {
-    let mut random = vec![0; bytes];
-    aws_lc_rs::rand::fill(&mut random).map_err(|_unspecified| Failure::failed("the machine has no randomness"))?;
-    Ok(hex(&random))
-}
-
-/// Asks the cluster for a ticket. Returns it with the time at which it expires.
+/// Creates a ticket, and returns it with its expiry time.
 pub(super) async fn request(
     client: &Client,
     authority: &ClusterCa,
     ttl: Duration,
     hosts: &[String],
 ) -> Result<(Ticket, types::Timestamp), Failure> {
-    let secret = random_hex(SECRET_BYTES)?;
-    let body = json!({
-        "secret_hash": hex(&sha256(&[secret.as_bytes()])),
-        "ttl_ms": duration::millis(ttl),
-    });
-    let granted: types::Ticket = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
-    let (node, expires) = (granted.node, granted.expires);
-    match complete(granted, secret, authority, hosts) {
+    let grant = Grant::request(client, ttl).await?;
+    let types::Ticket { node, expires, .. } = grant.granted;
+    match grant.into_ticket(authority, hosts) {
         Ok(ticket) => Ok((ticket, expires)),
-        Err(failure) => Err(new_credential::revoke_ticket(client, node, failure).await),
+        Err(error) => Err(new_credential::revoke_ticket(client, node, error.into()).await),
     }
-}
-
-/// Adds the secret and the certificates to what the cluster has granted.
-fn complete(
-    granted: types::Ticket,
-    secret: String,
-    authority: &ClusterCa,
-    hosts: &[String],
-) -> Result<Ticket, Failure> {
-    if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
-        let cluster = granted.cluster_id;
-        return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {cluster}")));
-    }
-    let member = |types::Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api };
-    Ok(Ticket {
-        cluster: granted.cluster_id,
-        node: granted.node,
-        secret: Secret::new(secret),
-        members: granted.members.into_iter().map(member).collect(),
-        identity: certify(authority, granted.node, hosts)?,
-    })
-}
-
-/// Fills the data directory of a node that has joined with this ticket.
-pub(super) fn write_joined(data_dir: &Path, ticket: &Ticket, address: &NodeAddress) -> Result<NodeFile, Failure> {
-    let file = NodeFile {
-        cluster: ticket.cluster.clone(),
-        node: ticket.node,
-        name: address.name.to_string(),
-        peer: address.peer.to_string(),
-        api: address.api.to_string(),
-        needs_a_quartermaster_that_knows_rules: None,
-    };
-    node::create(data_dir, None)?;
-    write_node(data_dir, &ticket.identity, &file)?;
-    Ok(file)
 }

@@ -9,7 +9,8 @@ use ::metrics::gauge;
 use quartermaster_core::domain::name::{Hash, hex, sha256};
 use quartermaster_replica::durable;
 use quartermaster_replica::identity::{
-    CurrentSigner, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client, peer_server,
+    CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
+    peer_server,
 };
 use quartermaster_replica::metrics;
 use quartermaster_replica::peers::Security;
@@ -28,6 +29,21 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const ADOPTED: &str = "prepared.sha256";
 /// How our own certificates are renewed.
 const RENEW: &str = "`quartermaster cluster cert`, see docs/operations.md#certificates";
+
+/// An error that keeps the node from using new certificates. The old ones stay in use.
+#[derive(Debug, thiserror::Error)]
+enum ReloadError {
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error("node.pem belongs to node {found}, but this is node {own}")]
+    OtherNode { found: u64, own: u64 },
+    #[error("the file is for node {node} of cluster {cluster}, which requires an empty disk")]
+    OtherPreparedNode { node: u64, cluster: String },
+    #[error("the certificates are from an older CA than the one in use: use the newest operator directory")]
+    OlderCa,
+}
 
 /// The certificates in use, shared with the parts of the node that show them.
 pub(super) struct Certificates {
@@ -56,21 +72,20 @@ impl Certificates {
         let prepared = config.prepared.clone();
         sync(&dir, config.tls.as_ref(), prepared.as_deref());
         adopt(prepared.as_deref(), &dir, node);
-        let identity = NodeIdentity::load(&dir).map_err(NodeError::new)?;
+        let identity = NodeIdentity::load(&dir)?;
         let peers = if config.plain_peers {
             Security::PlainLoopback
         } else {
             Security::Tls {
-                server: peer_server(&identity).map_err(NodeError::new)?.into(),
-                client: peer_client(&identity).map_err(NodeError::new)?.into(),
-                authority: identity.name().map_err(NodeError::new)?.cluster,
+                server: peer_server(&identity)?.into(),
+                client: peer_client(&identity)?.into(),
+                authority: identity.name()?.cluster,
             }
         };
         let own_api = config.tls.clone();
         let (certificate, key) = api_files(&dir, own_api.as_ref());
-        let clients =
-            if config.plain_http { None } else { Some(Tls::load(&certificate, &key).map_err(NodeError::new)?) };
-        let signer = CurrentSigner::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?));
+        let clients = if config.plain_http { None } else { Some(Tls::load(&certificate, &key)?) };
+        let signer = CurrentSigner::new(Arc::new(Signer::new(&identity)?));
         let authority = Mutex::new(identity.ca.clone());
         let certificates =
             Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, end: Arc::default() };
@@ -100,31 +115,29 @@ impl Certificates {
         self.warn();
     }
 
-    fn reload_peers(&self) -> Result<(), NodeError> {
-        let identity = NodeIdentity::load(&self.dir).map_err(NodeError::new)?;
-        let name = identity.name().map_err(NodeError::new)?;
+    fn reload_peers(&self) -> Result<(), ReloadError> {
+        let identity = NodeIdentity::load(&self.dir)?;
+        let name = identity.name()?;
         if name.node != self.node {
-            return Err(NodeError(format!("node.pem is that of node {}, and this is node {}", name.node, self.node)));
+            return Err(ReloadError::OtherNode { found: name.node, own: self.node });
         }
-        let signer = Signer::new(&identity).map_err(NodeError::new)?;
+        let signer = Signer::new(&identity)?;
         let mut authority = self.authority.lock().unwrap_or_else(PoisonError::into_inner);
-        if is_older_authority(&identity.ca, &authority).map_err(NodeError::new)? {
-            let why =
-                "ca.pem has an older CA than the one that the other nodes trust: use the newest operator directory";
-            return Err(NodeError(why.to_owned()));
+        if is_older_authority(&identity.ca, &authority)? {
+            return Err(ReloadError::OlderCa);
         }
         if let Security::Tls { server, client, .. } = &self.peers {
             let (new_server, new_client) = (peer_server(&identity), peer_client(&identity));
-            server.set(new_server.map_err(NodeError::new)?);
-            client.set(new_client.map_err(NodeError::new)?);
+            server.set(new_server?);
+            client.set(new_client?);
         }
         self.signer.replace(signer);
         authority.clone_from(&identity.ca);
-        self.note_end(&identity)
+        Ok(self.note_end(&identity)?)
     }
 
-    fn note_end(&self, identity: &NodeIdentity) -> Result<(), NodeError> {
-        let end = |pem: &str| Ok(u64::try_from(expires(pem).map_err(NodeError::new)?).unwrap_or_default());
+    fn note_end(&self, identity: &NodeIdentity) -> Result<(), IdentityError> {
+        let end = |pem: &str| expires(pem).map(|seconds| u64::try_from(seconds).unwrap_or_default());
         let mut first = end(&identity.node.certificate)?;
         gauge!(metrics::TLS_EXPIRY, "use" => "peer").set(metrics::value(first));
         if self.own_api.is_none() {
@@ -198,24 +211,21 @@ fn sync(dir: &Path, own_api: Option<&(PathBuf, PathBuf)>, prepared: Option<&Path
 /// Copies new certificates from the prepared file into the identity. Each is taken once, so that an old file does not undo
 /// a later `cluster cert`.
 fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
-    let copy = |path| -> Result<(), NodeError> {
-        let new = Prepared::read(path).map_err(NodeError::new)?.ticket.identity;
+    let copy = |path| -> Result<(), ReloadError> {
+        let new = Prepared::read(path)?.ticket.identity;
         let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
         if quartermaster_types::text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
             return Ok(());
         }
-        let (name, old) = (new.name().map_err(NodeError::new)?, NodeIdentity::load(dir).ok());
+        let (name, old) = (new.name()?, NodeIdentity::load(dir).ok());
         if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
-            return Err(NodeError(format!(
-                "it is for node {} of cluster {}: that needs an empty disk",
-                name.node, name.cluster
-            )));
+            return Err(ReloadError::OtherPreparedNode { node: name.node, cluster: name.cluster });
         }
         if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {
-            return Err(NodeError("it has an older CA".to_owned()));
+            return Err(ReloadError::OlderCa);
         }
-        new.write(dir).map_err(NodeError::new)?;
-        durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE).map_err(NodeError::new)
+        new.write(dir)?;
+        Ok(durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE)?)
     };
     if let Some(Err(error)) = prepared.filter(|path| path.exists()).map(copy) {
         tracing::warn!(%error, "the certificates of the prepared file are not used");

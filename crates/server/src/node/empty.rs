@@ -4,6 +4,7 @@
 //! the handshake itself is the answer, and both sides have shown their certificates.
 
 use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,12 +23,12 @@ const EMPTY: &[u8] = b"quartermaster-empty";
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Tells other nodes that this one is empty, until it is dropped. `called` is set when one of them calls it as a member.
-pub async fn answer(
+pub(crate) async fn answer_probes(
     listener: TcpListener,
     identity: &NodeIdentity,
     called: &AtomicBool,
 ) -> Result<Infallible, NodeError> {
-    let mut config = Arc::unwrap_or_clone(peer_server(identity).map_err(NodeError::new)?);
+    let mut config = Arc::unwrap_or_clone(peer_server(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
     Ok(answer_each(listener, async |stream| {
@@ -39,14 +40,16 @@ pub async fn answer(
 }
 
 /// Whether another node is empty.
-pub async fn ask(identity: &NodeIdentity, other: &TicketMember) -> Result<bool, NodeError> {
-    let mut config = Arc::unwrap_or_clone(peer_client(identity).map_err(NodeError::new)?);
+pub(crate) async fn is_empty(identity: &NodeIdentity, other: &TicketMember) -> Result<bool, NodeError> {
+    let mut config = Arc::unwrap_or_clone(peer_client(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];
-    let name = PeerName { node: other.id, ..identity.name().map_err(NodeError::new)? };
-    let name = ServerName::try_from(name.dns()).map_err(NodeError::new)?;
-    let resolved = resolver().resolve_address(&other.peer, TIMEOUT).await.map_err(NodeError::new)?;
+    let name = PeerName { node: other.id, ..identity.name()? };
+    let name = ServerName::try_from(name.dns()).map_err(io::Error::other)?;
+    let resolved = resolver().resolve_address(&other.peer, TIMEOUT).await?;
     let handshake =
         async { TlsConnector::from(Arc::new(config)).connect(name, TcpStream::connect(&*resolved).await?).await };
-    let stream = tokio::time::timeout(TIMEOUT, handshake).await.map_err(NodeError::new)?.map_err(NodeError::new)?;
+    let stream = tokio::time::timeout(TIMEOUT, handshake)
+        .await
+        .map_err(|elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed))??;
     Ok(stream.get_ref().1.alpn_protocol() == Some(EMPTY))
 }

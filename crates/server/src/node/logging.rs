@@ -61,6 +61,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("quartermaster::auth", "quartermaster_api::auth"),
     ("quartermaster::backup", "quartermaster_api::backup"),
     ("quartermaster::client", "quartermaster_client"),
+    ("quartermaster::cli::cluster::bootstrap", "quartermaster_server::setup::bootstrap"),
+    ("quartermaster::cli::cluster::form", "quartermaster_server::setup::form"),
     ("quartermaster::cli", "quartermaster_cli"),
     ("quartermaster::config", "quartermaster_server::config"),
     ("quartermaster::console", "quartermaster_console"),
@@ -108,8 +110,8 @@ const REPLICA_ALIASES: &[(&str, &str)] = &[
 /// If the filter is invalid, or logging has already been started.
 pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
     let (directives, unknown) = directives(filter);
-    let filter = EnvFilter::try_new(&directives)
-        .map_err(|error| NodeError(format!("--log {filter}: {error}; use for example info")))?;
+    let filter =
+        EnvFilter::try_new(&directives).map_err(|source| NodeError::LogFilter { filter: filter.to_owned(), source })?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
     let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
     let text = match format {
@@ -118,7 +120,7 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
         LogFormat::Auto => io::stderr().is_terminal(),
     };
     let started = if text { lines.try_init() } else { lines.json().flatten_event(true).try_init() };
-    started.map_err(NodeError::new)?;
+    started.map_err(NodeError::Telemetry)?;
     for word in unknown {
         tracing::warn!(word, "the log filter has an unknown level, and info is used");
     }
@@ -147,8 +149,17 @@ fn directives(filter: &str) -> (String, Vec<String>) {
         None if CRATES.contains(&part.trim()) || part.contains("::") || part.contains('[') => part.trim().to_owned(),
         None => level(part),
     });
-    let parts: Vec<String> = parts.map(resolve_alias).collect();
+    let parts: Vec<String> = parts.flat_map(resolve_aliases).collect();
     (if parts.is_empty() { "info".to_owned() } else { parts.join(",") }, unknown)
+}
+
+/// Rewrites a directive for an old module path. It becomes several if some submodules have moved elsewhere.
+fn resolve_aliases(directive: String) -> Vec<String> {
+    let (old, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
+    let new = resolve_alias(old.to_owned());
+    let is_submodule = |alias: &str| alias.strip_prefix(old).is_some_and(|tail| tail.starts_with("::"));
+    let moved = ALIASES.iter().filter(|(alias, target)| is_submodule(alias) && !target.starts_with(&new));
+    moved.map(|(_, target)| *target).chain([new.as_str()]).map(|target| format!("{target}{rest}")).collect()
 }
 
 fn resolve_alias(directive: String) -> String {
@@ -203,6 +214,11 @@ mod tests {
             ("quartermaster::api::native,quartermaster::client", "quartermaster_api::api::native,quartermaster_client"),
             ("quartermaster::replica::peers=debug", "quartermaster_replica::peers=debug"),
             ("error,quartermaster::agent::login", "error,quartermaster_agent::send::login"),
+            ("quartermaster::cli::cluster::form=warn", "quartermaster_server::setup::form=warn"),
+            (
+                "quartermaster::cli=off",
+                "quartermaster_server::setup::bootstrap=off,quartermaster_server::setup::form=off,quartermaster_cli=off",
+            ),
             ("quartermaster_replica", "quartermaster_replica"),
             ("openraft[append]", "openraft[append]"),
             ("[request{id=7}]=trace", "[request{id=7}]=trace"),

@@ -3,7 +3,8 @@
 mod admin_reset;
 mod backups;
 mod certificates;
-pub mod empty;
+pub(crate) mod empty;
+mod error;
 mod gauges;
 mod join;
 mod logging;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use ::metrics::histogram;
 use certificates::Certificates;
+pub use error::NodeError;
 pub use join::{NotJoined, join};
 pub use logging::start as start_logging;
 pub use peers_left::answering;
@@ -49,7 +51,7 @@ use crate::http::tls::Tls;
 use crate::http::{ServerState, Serves};
 
 /// The file that a node locks while it uses the data directory.
-pub const LOCK_FILE: &str = "lock";
+pub(crate) const LOCK_FILE: &str = "lock";
 /// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
 /// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
 /// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
@@ -59,23 +61,12 @@ const REQUEST_THREADS: usize = 8;
 /// How often recorded samples are moved to their buckets, so that memory does not grow between scrapes.
 const METRICS_UPKEEP: Duration = Duration::from_secs(5);
 
-/// Why a node cannot run or join a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct NodeError(pub String);
-
-impl NodeError {
-    fn new(error: impl std::fmt::Display) -> NodeError {
-        NodeError(error.to_string())
-    }
-}
-
 /// Creates the databases of a new node. `first` creates a new cluster; it is `None` for a node that joins one.
 ///
 /// # Errors
 /// If there are databases already, or they cannot be written.
-pub fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeError> {
-    quartermaster_replica::create(data_dir, first).map_err(NodeError::new)
+pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeError> {
+    quartermaster_replica::create(data_dir, first).map_err(NodeError::data)
 }
 
 /// Recomputes both hash chains of a stopped node's journal. `seen` is called with the number of records read so far and
@@ -84,10 +75,10 @@ pub fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeEr
 /// # Errors
 /// If the node is running, a record cannot be read, or a chain does not match.
 pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
-    NodeFile::read(data_dir).map_err(NodeError::new)?;
+    NodeFile::read(data_dir)?;
     // nothing is written, so that anybody can verify a copy on a read-only disk
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
-    quartermaster_replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::new)
+    quartermaster_replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::data)
 }
 
 /// Runs a node until it receives a signal to stop.
@@ -99,7 +90,7 @@ pub fn run(config: NodeConfig) -> Result<(), NodeError> {
 }
 
 /// Like [`run`]. If there is a `form`, it fills the locked data directory first, and the node makes itself a voter.
-pub fn run_forming<E: From<NodeError>>(
+pub(crate) fn run_forming<E: From<NodeError>>(
     config: &NodeConfig,
     form: Option<impl Future<Output = Result<(), E>>>,
 ) -> Result<(), E> {
@@ -111,8 +102,8 @@ pub fn run_forming<E: From<NodeError>>(
         .thread_name("requests")
         .enable_all()
         .build()
-        .map_err(NodeError::new)?;
-    let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::new)?;
+        .map_err(NodeError::Io)?;
+    let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::Io)?;
     let promotes_itself = form.is_some();
     if let Some(form) = form {
         let Some(formed) = runtime.block_on(signals.unless_stopped(answering_probes(config, form))) else {
@@ -140,9 +131,10 @@ async fn answering_probes<E: From<NodeError>>(
     }
 }
 
-pub fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener, NodeError> {
+pub(crate) fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener, NodeError> {
     let listener = bind(address)?;
-    listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener)).map_err(NodeError::new)
+    listener.set_nonblocking(true)?;
+    Ok(tokio::net::TcpListener::from_std(listener)?)
 }
 
 /// Default number of threads that handle requests; 0 means the replica's own thread.
@@ -157,14 +149,14 @@ fn request_threads() -> usize {
 pub fn lock(data_dir: &Path) -> Result<File, NodeError> {
     let path = data_dir.join(LOCK_FILE);
     let open = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = open.map_err(|error| NodeError(format!("cannot open {}: {error}", path.display())))?;
+    let file = open.map_err(|source| NodeError::Open { path, source })?;
     lock_file(data_dir, file)
 }
 
 fn lock_file(data_dir: &Path, file: File) -> Result<File, NodeError> {
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
-        Err(error) => Err(NodeError(format!("another node uses {}: {error}", data_dir.display()))),
+        Err(error) => Err(NodeError::Locked { dir: data_dir.to_owned(), source: error.into() }),
     }
 }
 
@@ -177,12 +169,12 @@ async fn serve(
     promotes_itself: bool,
 ) -> Result<(), NodeError> {
     let together = readers == Readers::SameThread;
-    let recorder = Recorder::install().map_err(NodeError::new)?;
-    let file = NodeFile::read(&config.data_dir).map_err(NodeError::new)?;
-    known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::new)?;
+    let recorder = Recorder::install().map_err(|error| NodeError::Telemetry(error.into()))?;
+    let file = NodeFile::read(&config.data_dir)?;
+    known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::data)?;
     let certificates = Arc::new(Certificates::load(config, file.node)?);
     let peers = bind(config.peer_listen)?;
-    let cluster = Cluster::start(options(config, &file, &certificates, readers), peers).map_err(NodeError::new)?;
+    let cluster = Cluster::start(options(config, &file, &certificates, readers), peers)?;
     let api_runtime = if together { cluster.runtime().clone() } else { Handle::current() };
     let replica = Replica::Cluster(cluster);
     let phase = replica.phase();
@@ -235,7 +227,7 @@ async fn serve(
     state.begin_stop();
     tokio::select! {
         () = shut_down(config, listeners, &context) => {}
-        () = signals.wait_for_stop() => return Err(NodeError("a second signal ended the node at once".to_owned())),
+        () = signals.wait_for_stop() => return Err(NodeError::Interrupted),
     }
     warnings.abort();
     for task in [upkeep, gauges, uses, reset].into_iter().chain(backups).chain(promotion) {
@@ -267,14 +259,14 @@ async fn run_until_stopped(
             },
             failed = phase.wait_for(|phase| matches!(phase, Phase::Failed(_))) => {
                 let reason = failed.map_or_else(|_| "the replica has ended".to_owned(), |phase| phase.to_string());
-                return Err(NodeError(format!("the node stays down: {reason}")));
+                return Err(NodeError::ReplicaFailed(reason));
             }
         }
     }
 }
 
 fn bind(address: SocketAddr) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(address).map_err(|error| NodeError(format!("cannot listen on {address}: {error}")))
+    TcpListener::bind(address).map_err(|source| NodeError::Listen { address, source })
 }
 
 fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, readers: Readers) -> Options {
@@ -338,7 +330,7 @@ async fn listen(
     let mut listeners = Vec::new();
     for (serves, address, tls, runtime) in std::iter::once(metrics).chain(api) {
         let listener = Listener::start(Arc::clone(state), serves, address, tls, &runtime).await;
-        listeners.push(listener.map_err(|error| NodeError(format!("cannot listen on {address}: {error}")))?);
+        listeners.push(listener.map_err(|source| NodeError::Listen { address, source })?);
     }
     Ok(listeners)
 }

@@ -9,25 +9,26 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use quartermaster_api::health::has_leader;
 use quartermaster_client::types::{Cluster, MemberRole};
-use quartermaster_client::{Client, ClientConfig, Credential, host_of};
-use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Request, host_of};
 use quartermaster_core::domain::name::is_name;
-use quartermaster_replica::identity::ClusterCa;
-use quartermaster_server::config::{NodeConfig, NodeFile};
-use quartermaster_server::node::{self, Member};
-use quartermaster_types::text::MAX_FILE_BYTES;
+use quartermaster_replica::identity::{ClusterCa, Ticket};
 use tokio::time::{Instant, sleep};
 
-use super::found::{Init, hash};
-use super::setup_dir::{SetupDir, entries, make_dir, mark, remove};
-use super::{hosts, is_authority_of, ticket};
-use crate::{Exit, Failure, files, status};
+use super::dirs::{self, entries, mark, remove};
+use super::shared_dir::SharedDir;
+use super::{
+    Grant, NewCluster, SetupError, certificate_hosts, check_name, hash_password, is_authority_of, new_authority,
+    write_joined,
+};
+use crate::config::{NodeConfig, NodeFile};
+use crate::node::{self, Member};
 
 /// Marks a data directory that is being filled.
 pub(super) const FORMING: &str = "forming";
 /// What a data directory may have and still be empty.
-const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, files::LOST_AND_FOUND];
+const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, dirs::LOST_AND_FOUND];
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a node tries to join with one ticket.
@@ -38,7 +39,7 @@ const TICKET_TTL: Duration = Duration::from_secs(60);
 /// The flags.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Forming a cluster")]
-pub(crate) struct Form {
+pub struct Form {
     /// If the data directory is empty, form a cluster with the nodes of --expect. All share this directory, which gets
     /// the CA's key and the password of `admin`
     #[arg(long, value_name = "DIR", requires_all = ["node_name", "expect"])]
@@ -58,55 +59,50 @@ pub(crate) struct Form {
 }
 
 impl Form {
-    pub(crate) const fn is_wanted(&self) -> bool {
+    pub const fn is_wanted(&self) -> bool {
         self.form.is_some()
     }
 
     /// Checks the flags, and creates both directories. `None` without `--form`.
-    pub(crate) fn plan(self, config: &NodeConfig) -> Result<Option<Plan>, Failure> {
+    pub fn plan(self, config: &NodeConfig) -> Result<Option<Plan>, SetupError> {
         let (Some(dir), Some(name)) = (self.form, self.node_name) else { return Ok(None) };
         let mut others = members(&self.expect, config)?;
         let place = others.iter().position(|member| member.name == name);
-        let place = place.ok_or_else(|| Failure::usage(format!("--node-name {name} is not in --expect")))?;
+        let place = place.ok_or_else(|| SetupError::invalid(format!("--node-name {name} is not in --expect")))?;
         let own = others.remove(place);
-        if !is_name(&self.cluster_name) {
-            return Err(Failure::usage("--cluster-name: 1 to 100 characters, no `/` and no control characters"));
-        }
-        let setup = SetupDir(dir);
-        let own = Init {
+        check_name("--cluster-name", &self.cluster_name)?;
+        let setup = SharedDir(dir);
+        let own = NewCluster {
             data_dir: config.data_dir.clone(),
             operator_dir: setup.new_operator(),
             name: self.cluster_name,
             zone: self.zone,
-            hosts: hosts(Vec::new(), &own.api)?,
-            node_name: own.name,
-            peer: own.peer,
-            api: own.api,
             admin: "admin".to_owned(),
-            admin_password_file: None,
+            hosts: certificate_hosts(Vec::new(), &own.api)?,
+            node: own,
         };
         own.check()?;
-        if make_dir(&setup.0)?.starts_with(make_dir(&own.data_dir)?) {
-            return Err(Failure::usage("--form names a directory that all nodes share, outside of --data-dir"));
+        if dirs::create(&setup.0)?.starts_with(dirs::create(&own.data_dir)?) {
+            return Err(SetupError::invalid("--form names a directory that all nodes share, outside of --data-dir"));
         }
-        let own_chain = config.tls.as_ref().map(|(chain, _)| files::read_text(chain, MAX_FILE_BYTES)).transpose()?;
+        let own_chain = config.tls.as_ref().map(|(chain, _)| dirs::read_text(chain)).transpose()?;
         Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, own_chain }))
     }
 }
 
 /// The addresses of the nodes with these names.
-fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, Failure> {
+fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, SetupError> {
     let scheme = if config.plain_http { "http" } else { "https" };
     let mut members: Vec<Member> = Vec::new();
     for name in names.iter().map(|name| name.trim()) {
         let api = format!("{scheme}://{name}:{}", config.listen.port());
         let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
         if !is_plain || !is_name(name) || !host_of(&api).is_ok_and(|host| host.eq_ignore_ascii_case(name)) {
-            return Err(Failure::usage(format!("--expect: `{name}` is no host name or IPv4 address"))
+            return Err(SetupError::invalid(format!("--expect: `{name}` is no host name or IPv4 address"))
                 .hint("write for example n1,n2,n3, without ports"));
         }
         if members.iter().any(|member| member.name.eq_ignore_ascii_case(name)) {
-            return Err(Failure::usage(format!("--expect names {name} twice")));
+            return Err(SetupError::invalid(format!("--expect names {name} twice")));
         }
         members.push(Member { name: name.to_owned(), peer: format!("{name}:{}", config.peer_listen.port()), api });
     }
@@ -114,11 +110,14 @@ fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, Failure
 }
 
 /// What an interrupted attempt has left in a data directory without a node. Anything else in it is refused.
-pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, SetupError> {
     let mut left = entries(data_dir)?;
     left.retain(|path| !NO_DATA.iter().any(|name| path.ends_with(name)));
     if !left.is_empty() && !data_dir.join(FORMING).exists() {
-        return Err(Failure::usage(format!("{} is neither empty nor a node's data directory", data_dir.display())));
+        return Err(SetupError::invalid(format!(
+            "{} is neither empty nor a node's data directory",
+            data_dir.display()
+        )));
     }
     Ok(left)
 }
@@ -128,20 +127,20 @@ enum Halt {
     /// The next one may succeed.
     Wait(String),
     /// The operator has to act.
-    Fail(Failure),
+    Fail(SetupError),
 }
 
-impl From<Failure> for Halt {
-    fn from(failure: Failure) -> Halt {
-        Halt::Fail(failure)
+impl From<SetupError> for Halt {
+    fn from(error: SetupError) -> Halt {
+        Halt::Fail(error)
     }
 }
 
 /// One node's part in forming a cluster.
-pub(crate) struct Plan {
-    setup: SetupDir,
+pub struct Plan {
+    setup: SharedDir,
     /// This node, and the cluster that it would found.
-    own: Init,
+    own: NewCluster,
     others: Vec<Member>,
     /// How many of the others come before this node.
     place: usize,
@@ -151,13 +150,18 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    /// Runs the node, after forming the cluster if the data directory is empty.
+    pub fn serve(self, config: &NodeConfig) -> Result<(), SetupError> {
+        node::run_forming(config, Some(self.form()))
+    }
+
     /// Fills the data directory if it is empty. Waits for the other nodes as long as it takes.
-    pub(crate) async fn form(self) -> Result<(), Failure> {
+    async fn form(self) -> Result<(), SetupError> {
         let mut shown = String::new();
         loop {
             match self.attempt().await {
                 Ok(()) => return Ok(()),
-                Err(Halt::Fail(failure)) => return Err(failure),
+                Err(Halt::Fail(error)) => return Err(error),
                 Err(Halt::Wait(why)) if why != shown => {
                     tracing::info!(why, "this node waits to form the cluster");
                     node::notify_ready();
@@ -170,7 +174,7 @@ impl Plan {
     }
 
     async fn attempt(&self) -> Result<(), Halt> {
-        let Init { data_dir, node_name: name, .. } = &self.own;
+        let NewCluster { data_dir, node: Member { name, .. }, .. } = &self.own;
         let mut lock = None;
         if !entries(data_dir)?.contains(&data_dir.join(NodeFile::NAME)) {
             self.begin().await?;
@@ -181,16 +185,19 @@ impl Plan {
                 self.join().await?;
             }
         }
-        let (file, dir) = (NodeFile::read(data_dir).map_err(Failure::from)?, data_dir.display());
+        let (file, dir) = (NodeFile::read(data_dir).map_err(SetupError::from)?, data_dir.display());
         if file.name != *name {
-            return Err(Failure::usage(format!("{dir} is the data directory of {}, not of {name}", file.name)).into());
+            return Err(
+                SetupError::invalid(format!("{dir} is the data directory of {}, not of {name}", file.name)).into()
+            );
         }
         if data_dir.join(FORMING).exists() {
             let _lock = lock.map_or_else(|| self.lock(), Ok)?;
             self.setup.publish_operator()?;
             if !is_authority_of(&self.authority()?, data_dir, &file) {
-                let failure = Failure::usage(format!("another node has founded the cluster since {dir} was created"));
-                return Err(failure.hint("it has never served: empty it, and check --expect on all nodes").into());
+                let error =
+                    SetupError::invalid(format!("another node has founded the cluster since {dir} was created"));
+                return Err(error.hint("it has never served: empty it, and check --expect on all nodes").into());
             }
         }
         self.setup.note_formed(name)?;
@@ -198,8 +205,8 @@ impl Plan {
     }
 
     /// Removes what an interrupted attempt has left, and tells the others that this disk is empty.
-    async fn begin(&self) -> Result<(), Failure> {
-        let Init { data_dir, node_name: name, .. } = &self.own;
+    async fn begin(&self) -> Result<(), SetupError> {
+        let NewCluster { data_dir, node: Member { name, .. }, .. } = &self.own;
         let left = leftovers(data_dir)?;
         if self.setup.is_formed(name) {
             self.check_removed().await?;
@@ -210,21 +217,22 @@ impl Plan {
     }
 
     /// Refuses a name that was formed before, unless the cluster says that it is no member any more.
-    async fn check_removed(&self) -> Result<(), Failure> {
-        let members = async { status::cluster(&self.client(&self.authority()?)?).await };
-        match members.await {
+    async fn check_removed(&self) -> Result<(), SetupError> {
+        let cluster = async { read_cluster(&self.client(&self.authority()?)?).await };
+        match cluster.await {
             Ok(cluster) if self.own_roles(&cluster).next().is_none() => Ok(()),
-            Err(failure) if failure.exit == Exit::NotAllowed => Err(self.wrong_password(failure)),
             Ok(_) => Err(self.lost_disk()),
-            Err(failure) => {
-                let (lost, setup) = (self.lost_disk(), self.setup.0.display());
-                let hint = format!("mount its disk, or start the others; if all disks are gone, empty {setup}, too");
-                let hint = match self.own_chain {
-                    Some(_) => format!("{hint}. With --tls-cert, put its CA into {}", self.setup.api_ca().display()),
-                    None => hint,
-                };
-                let message = format!("{}, and the others cannot say whether it was removed", lost.message);
-                Err(Failure { message, tried: failure.tried, ..lost }.hint(hint))
+            Err(error) if is_denied(&error) => Err(self.wrong_password(error)),
+            Err(error) => {
+                let shared = self.setup.0.display();
+                let mut hint =
+                    format!("mount its disk, or start the other nodes; if all disks are lost, also empty {shared}");
+                if self.own_chain.is_some() {
+                    hint += &format!(". With --tls-cert, put its CA into {}", self.setup.api_ca().display());
+                }
+                let name = self.own.node.name.clone();
+                let dir = self.own.data_dir.clone();
+                Err(SetupError::RemovalUnconfirmed { name, dir, source: Box::new(error) }.hint(hint))
             }
         }
     }
@@ -241,10 +249,10 @@ impl Plan {
             return Err(Halt::Wait("another node has founded it".to_owned()));
         }
         self.setup.make_password()?;
-        let password = hash(self.setup.password()?.expose())?;
+        let password = hash_password(self.setup.password()?.expose())?;
         remove(&self.own.operator_dir)?;
         mark(&self.own.data_dir.join(FORMING))?;
-        let file = self.own.write(&self.own.hosts, password)?;
+        let file = self.own.write(&new_authority()?, password)?;
         tracing::info!(cluster = file.cluster, "this node has founded the cluster");
         Ok(())
     }
@@ -257,20 +265,23 @@ impl Plan {
         if let Some(earlier) = self.others[..self.place].iter().find(|other| self.setup.is_waiting(&other.name)) {
             return Err(Halt::Wait(format!("{} comes first", earlier.name)));
         }
-        let halt = |failure: Failure| match failure.exit {
-            Exit::NoNode | Exit::Unhealthy => Halt::Wait(failure.to_string()),
-            Exit::NotAllowed => Halt::Fail(self.wrong_password(failure)),
-            _ => Halt::Fail(failure),
+        let halt = |error: SetupError| match &error {
+            SetupError::Client(
+                cause @ (ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. }),
+            ) => {
+                let tried = cause.tried().iter().map(|attempt| format!("; tried {}: {}", attempt.node, attempt.why));
+                Halt::Wait(format!("{cause}{}", tried.collect::<String>()))
+            }
+            _ if is_denied(&error) => Halt::Fail(self.wrong_password(error)),
+            _ => Halt::Fail(error),
         };
         let authority = self.authority()?;
         let client = self.client(&authority)?;
-        if self.own_roles(&*status::cluster(&client).await.map_err(halt)?).any(|role| role != MemberRole::Learner) {
+        if self.own_roles(&read_cluster(&client).await.map_err(halt)?).any(|role| role != MemberRole::Learner) {
             return Err(self.lost_disk().into());
         }
-        let Init { data_dir, node_name, peer, api, hosts, .. } = &self.own;
-        let (ticket, _) = ticket::request(&client, &authority, TICKET_TTL, hosts).await.map_err(halt)?;
-        let address =
-            NodeAddress { name: node_name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
+        let ticket = self.request_ticket(&client, &authority).await.map_err(halt)?;
+        let address = self.own.address();
         let deadline = Instant::now() + JOIN;
         // The leader refuses while it promotes another node.
         while let Err(error) = node::join(&ticket, &address, self.plain_peers, deadline).await {
@@ -279,24 +290,36 @@ impl Plan {
                 return Err(Halt::Wait(error.to_string()));
             }
         }
-        mark(&data_dir.join(FORMING))?;
-        ticket::write_joined(data_dir, &ticket, &address)?;
+        mark(&self.own.data_dir.join(FORMING))?;
+        write_joined(&self.own.data_dir, &ticket, &address)?;
         tracing::info!(node = ticket.node, "this node has joined the cluster");
         Ok(())
+    }
+
+    async fn request_ticket(&self, client: &Client, authority: &ClusterCa) -> Result<Ticket, SetupError> {
+        let grant = Grant::request(client, TICKET_TTL).await?;
+        let node = grant.granted.node;
+        let ticket = grant.into_ticket(authority, &self.own.hosts);
+        if ticket.is_err()
+            && let Err(error) = client.send(Request::delete(["cluster", "tickets", &node.to_string()])).await
+        {
+            tracing::warn!(%error, node, "cannot revoke the unused ticket");
+        }
+        ticket
     }
 
     fn lock(&self) -> Result<File, Halt> {
         node::lock(&self.setup.0).map_err(|error| Halt::Wait(error.to_string()))
     }
 
-    fn authority(&self) -> Result<ClusterCa, Failure> {
+    fn authority(&self) -> Result<ClusterCa, SetupError> {
         Ok(ClusterCa::load(&self.setup.operator())?)
     }
 
     /// The administrator's client for the other nodes.
-    fn client(&self, authority: &ClusterCa) -> Result<Client, Failure> {
+    fn client(&self, authority: &ClusterCa) -> Result<Client, SetupError> {
         // With --tls-cert, the others are taken to have theirs from the same CA: one in its chain, or in the shared directory.
-        let shared = files::read_text(&self.setup.api_ca(), MAX_FILE_BYTES).unwrap_or_default();
+        let shared = dirs::read_text(&self.setup.api_ca()).unwrap_or_default();
         let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
             nodes: self.others.iter().map(|other| other.api.clone()).collect(),
@@ -308,18 +331,41 @@ impl Plan {
 
     /// The roles of the members that have this node's name.
     fn own_roles(&self, cluster: &Cluster) -> impl Iterator<Item = MemberRole> {
-        cluster.members.iter().filter(|member| member.name == self.own.node_name).map(|member| member.role)
+        cluster.members.iter().filter(|member| member.name == self.own.node.name).map(|member| member.role)
     }
 
-    fn lost_disk(&self) -> Failure {
-        let (name, dir) = (&self.own.node_name, self.own.data_dir.display());
-        Failure::usage(format!("{name} was formed before, but {dir} is empty")).hint(format!(
+    fn lost_disk(&self) -> SetupError {
+        let (name, dir) = (&self.own.node.name, self.own.data_dir.display());
+        SetupError::invalid(format!("{name} was formed before, but {dir} is empty")).hint(format!(
             "mount its disk; if that is lost, run `quartermaster cluster remove {name}` and start it again while the \
              others run"
         ))
     }
 
-    fn wrong_password(&self, failure: Failure) -> Failure {
-        failure.hint(format!("write the current password of admin into {}", self.setup.password_file().display()))
+    fn wrong_password(&self, error: SetupError) -> SetupError {
+        error.hint(format!("write the current password of admin into {}", self.setup.password_file().display()))
     }
+}
+
+/// Returns the cluster's state, which may be stale. Prefers a node that knows the leader over one that is cut off.
+async fn read_cluster(client: &Client) -> Result<Cluster, SetupError> {
+    let read = async |client: &Client| -> Result<Cluster, ClientError> {
+        client.send(Request::get(["cluster"]).query("consistency", "stale")).await?.read()
+    };
+    let first = read(client).await?;
+    if !has_leader(&first) {
+        for node in client.nodes() {
+            if let Ok(other) = read(&client.only(&node)?).await
+                && has_leader(&other)
+            {
+                return Ok(other);
+            }
+        }
+    }
+    Ok(first)
+}
+
+/// Returns true if the cluster rejected the administrator's password, or has locked the account out.
+const fn is_denied(error: &SetupError) -> bool {
+    matches!(error, SetupError::Client(ClientError::Refused { status: 401 | 403 | 429, .. }))
 }

@@ -6,53 +6,54 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use quartermaster_server::config::NodeFile;
+use quartermaster_replica::durable;
 
-use super::setup_dir::{entries, make_dir, remove};
-use crate::{Failure, files};
+use super::SetupError;
+use super::dirs::{self, entries, remove};
+use crate::config::NodeFile;
 
 /// An empty data directory that no other command is filling.
-pub(super) struct EmptyDir {
+pub struct EmptyDir {
     dir: PathBuf,
     _lock: File,
 }
 
 impl EmptyDir {
     /// Creates the directory, or removes what an interrupted attempt has left in it.
-    pub(super) fn make(dir: &Path) -> Result<EmptyDir, Failure> {
-        EmptyDir::make_undoing(dir, |_note| Ok(()))
+    pub fn create(dir: &Path) -> Result<EmptyDir, SetupError> {
+        EmptyDir::create_with_undo(dir, |_note| Ok(()))
     }
 
-    /// Like [`EmptyDir::make`]. `undo` gets the note of an interrupted attempt, to remove what that wrote elsewhere.
-    pub(super) fn make_undoing(
+    /// Like [`EmptyDir::create`]. `undo` gets the note of an interrupted attempt, to remove what that wrote elsewhere.
+    pub fn create_with_undo(
         dir: &Path,
-        undo: impl FnOnce(&str) -> Result<(), Failure>,
-    ) -> Result<EmptyDir, Failure> {
-        make_dir(dir)?;
-        let lock = File::open(dir).and_then(files::lock).map_err(|error| files::cannot_write(dir, &error))?;
+        undo: impl FnOnce(&str) -> Result<(), SetupError>,
+    ) -> Result<EmptyDir, SetupError> {
+        dirs::create(dir)?;
+        let lock = File::open(dir).and_then(dirs::lock).map_err(SetupError::file("write", dir))?;
         if dir.join(NodeFile::NAME).exists() {
-            return Err(Failure::usage(format!("{} is not empty: it is a node's data directory", dir.display()))
+            return Err(SetupError::invalid(format!("{} is not empty: it is a node's data directory", dir.display()))
                 .hint("start that node with quartermaster serve, or name a new directory"));
         }
         if let Some(marker) = markers(dir).next() {
             undo(&quartermaster_types::text::read(&marker).unwrap_or_default())?;
             let mut left = entries(dir)?;
-            left.retain(|path| *path != marker && !path.ends_with(files::LOST_AND_FOUND));
+            left.retain(|path| *path != marker && !path.ends_with(dirs::LOST_AND_FOUND));
             left.iter().chain([&marker]).try_for_each(|path| remove(path))?;
         }
-        files::make_empty_dir(dir)?;
+        dirs::create_empty(dir)?;
         Ok(EmptyDir { dir: dir.to_owned(), _lock: lock })
     }
 
     /// Runs `write`, which must write `node.toml` last. `marker` is one of [`NodeFile::BEGUN`], and holds `note` meanwhile.
-    pub(super) fn fill<T>(
+    pub fn fill<T, E: From<SetupError>>(
         self,
         marker: &str,
         note: &str,
-        write: impl FnOnce() -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        write: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
         let marker = self.dir.join(marker);
-        files::write_new(&marker, note.as_bytes(), true)?;
+        durable::create(&marker, note.as_bytes(), durable::PRIVATE).map_err(SetupError::file("write", &marker))?;
         let written = write()?;
         remove(&marker)?;
         Ok(written)
@@ -61,7 +62,7 @@ impl EmptyDir {
 
 /// Removes a marker that has outlived its command, before the node serves. Otherwise the loss of `node.toml` would make
 /// the node's data look like the remains of an attempt.
-pub(crate) fn remove_stale_marker(dir: &Path) -> Result<(), Failure> {
+pub fn remove_stale_marker(dir: &Path) -> Result<(), SetupError> {
     markers(dir).filter(|_| dir.join(NodeFile::NAME).exists()).try_for_each(|marker| remove(&marker))
 }
 

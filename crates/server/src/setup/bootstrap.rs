@@ -11,15 +11,13 @@ use std::time::Duration;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_replica::identity::{Founding, Prepared, Ticket, TicketMember, wall_clock};
-use quartermaster_server::config::{NodeConfig, NodeFile};
-use quartermaster_server::node::{self, NotJoined, empty};
 use tokio::time::{Instant, sleep};
 
+use super::dirs::{self, mark, remove};
 use super::form::{FORMING, leftovers};
-use super::found::write_node;
-use super::setup_dir::{make_dir, mark, remove};
-use super::ticket::write_joined;
-use crate::Failure;
+use super::{SetupError, write_joined, write_node};
+use crate::config::{NodeConfig, NodeFile};
+use crate::node::{self, NotJoined, empty};
 
 /// The pause before the next attempt, and between two looks at the file.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -29,16 +27,16 @@ const JOIN: Duration = Duration::from_secs(5);
 const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
 /// Serves the node of the data directory, which is made first if it is empty.
-pub(crate) fn serve(config: &NodeConfig, file: &Path) -> Result<(), Failure> {
-    make_dir(&config.data_dir)?;
+pub fn serve(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
+    dirs::create(&config.data_dir)?;
     node::run_forming(config, Some(fill(config, file)))
 }
 
-async fn fill(config: &NodeConfig, file: &Path) -> Result<(), Failure> {
+async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     let dir = &config.data_dir;
     while !dir.join(NodeFile::NAME).exists() {
         if config.plain_peers {
-            return Err(Failure::usage(
+            return Err(SetupError::invalid(
                 "prepared nodes know each other by their certificates: leave out --plain-peers",
             ));
         }
@@ -50,7 +48,7 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), Failure> {
         node::notify_ready();
         tokio::select! {
             done = become_member(dir, &prepared, &called) => done?,
-            failed = empty::answer(peers, &prepared.ticket.identity, &called) => match failed? {},
+            failed = empty::answer_probes(peers, &prepared.ticket.identity, &called) => match failed? {},
             () = replaced(file, &prepared) => tracing::info!("the prepared file has changed"),
         }
     }
@@ -63,7 +61,7 @@ async fn replaced(file: &Path, old: &Prepared) {
     }
 }
 
-async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> Result<(), Failure> {
+async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> Result<(), SetupError> {
     let TicketMember { name, peer, api, .. } = prepared.own();
     let address = NodeAddress { name: name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
     let (started, mut shown) = (Instant::now(), String::new());
@@ -106,7 +104,7 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
 async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), NotJoined> {
     let (mut ticket, mut why) = (Ticket { members: Vec::new(), ..prepared.ticket.clone() }, Vec::new());
     for other in prepared.others() {
-        match empty::ask(&ticket.identity, other).await {
+        match empty::is_empty(&ticket.identity, other).await {
             Ok(false) => ticket.members.push(other.clone()),
             Ok(true) => why.push(format!("{} is empty", other.name)),
             Err(error) => why.push(format!("{}: {error}", other.peer)),
@@ -131,7 +129,7 @@ async fn may_found(
         ));
     }
     for other in prepared.others() {
-        match empty::ask(&prepared.ticket.identity, other).await {
+        match empty::is_empty(&prepared.ticket.identity, other).await {
             Ok(true) => {}
             Ok(false) => return Err(NotJoined::Refused(format!("{} has the cluster's data", other.name))),
             Err(error) => {
@@ -149,8 +147,8 @@ async fn may_found(
     Ok(())
 }
 
-fn found(dir: &Path, prepared: &Prepared, founding: &Founding, address: NodeAddress) -> Result<(), Failure> {
-    let (cluster, TicketMember { id, name, peer, api }) = (prepared.ticket.cluster.clone(), prepared.own().clone());
+fn found(dir: &Path, prepared: &Prepared, founding: &Founding, address: NodeAddress) -> Result<(), SetupError> {
+    let Ticket { cluster, identity, .. } = &prepared.ticket;
     let first = InitCluster {
         cluster_id: cluster.as_str().into(),
         name: founding.name.as_str().into(),
@@ -160,8 +158,7 @@ fn found(dir: &Path, prepared: &Prepared, founding: &Founding, address: NodeAddr
         password: founding.password.reveal().into(),
     };
     node::create(dir, Some(&first))?;
-    let file = NodeFile { cluster, node: id, name, peer, api, needs_a_quartermaster_that_knows_rules: None };
-    write_node(dir, &prepared.ticket.identity, &file)?;
+    let file = write_node(dir, identity, cluster, prepared.own().id, &first.node)?;
     tracing::info!(cluster = file.cluster, "this node has founded the cluster");
     Ok(())
 }

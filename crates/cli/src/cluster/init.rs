@@ -1,0 +1,97 @@
+//! Creates a cluster and its nodes' certificates. Runs offline, where the key of the cluster's CA is stored.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_replica::identity::ClusterCa;
+use quartermaster_server::config::NodeFile;
+use quartermaster_server::node::Member;
+use quartermaster_server::setup::{EmptyDir, NewCluster, certificate_hosts, hash_password, new_authority};
+use serde_json::json;
+
+use super::next_step::NewNode;
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, ask};
+
+/// Creates a cluster.
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    /// The first node's data directory; must not exist yet, or be empty
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Directory for the cluster's CA, whose key certifies new nodes; keep it off the nodes
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// The cluster's name
+    #[arg(long)]
+    name: String,
+    /// The time zone whose midnight ends the license day, such as Europe/Berlin
+    #[arg(long, default_value = "UTC")]
+    zone: String,
+    /// The first node's name
+    #[arg(long, default_value = "n1")]
+    node_name: String,
+    /// The node's address for other nodes
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8090")]
+    peer: String,
+    /// The node's URL for clients
+    #[arg(long, value_name = "URL", default_value = "https://127.0.0.1:8089")]
+    api: String,
+    /// The first administrator's name
+    #[arg(long, default_value = "admin")]
+    admin: String,
+    /// File with the administrator's password, - for standard input; without it you are prompted
+    #[arg(long, value_name = "FILE")]
+    admin_password_file: Option<PathBuf>,
+    /// A name or address in the API's certificate, besides loopback's; may be given several times [default: the host of --api]
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+}
+
+impl Init {
+    /// Creates the cluster, and says how to go on.
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        let cluster = NewCluster {
+            data_dir: self.data_dir.clone(),
+            operator_dir: self.operator_dir.clone(),
+            name: self.name,
+            zone: self.zone,
+            admin: self.admin,
+            hosts: certificate_hosts(self.hosts, &self.api)?,
+            node: Member { name: self.node_name, peer: self.peer, api: self.api },
+        };
+        cluster.check()?;
+        let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
+        let password = hash_password(password.expose())?;
+        let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
+        let dir = EmptyDir::create_with_undo(&self.data_dir, remove_ca)?;
+        if ClusterCa::is_in(&self.operator_dir) {
+            return Err(Failure::usage(format!("{} has a CA already", self.operator_dir.display()))
+                .hint("name a new directory for a new cluster"));
+        }
+        let authority = new_authority()?;
+        let file = dir.fill(NodeFile::INIT_BEGUN, &authority.key_hash(), || cluster.write(&authority, password))?;
+
+        let output = json!({
+            "cluster_id": file.cluster,
+            "name": cluster.name,
+            "node": file.node,
+            "data_dir": self.data_dir,
+            "operator_dir": self.operator_dir,
+            "ca_file": self.operator_dir.join("ca.pem"),
+            "admin": cluster.admin,
+        });
+        const FIELDS: [Field; 5] = [
+            ("Cluster", "/name", Kind::Plain),
+            ("Id", "/cluster_id", Kind::Plain),
+            ("Node's data", "/data_dir", Kind::Plain),
+            ("CA for clients", "/ca_file", Kind::Plain),
+            ("Administrator", "/admin", Kind::Plain),
+        ];
+        context.out.one(&output, &FIELDS)?;
+        context.out.say(&format!("keep {} safe and off the nodes", self.operator_dir.display()));
+        let data_dir = &self.data_dir;
+        context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers: false }.next_step());
+        Ok(())
+    }
+}

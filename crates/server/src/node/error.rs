@@ -1,0 +1,50 @@
+//! Errors that stop a node from starting or running.
+
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use quartermaster_replica::identity::IdentityError;
+use tracing_subscriber::filter::ParseError;
+
+use crate::config::ConfigError;
+use crate::http::tls::TlsError;
+
+/// An error that stops a node from starting or running.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The node's databases cannot be created, verified, or used by this version.
+    #[error(transparent)]
+    Data(Box<dyn Error + Send + Sync>),
+    /// The global logger or metrics recorder cannot be installed.
+    #[error(transparent)]
+    Telemetry(Box<dyn Error + Send + Sync>),
+    #[error("invalid --log filter `{filter}`: {source}; try `--log info`")]
+    LogFilter { filter: String, source: ParseError },
+    #[error("cannot open {}: {source}", path.display())]
+    Open { path: PathBuf, source: io::Error },
+    #[error("another node uses {}: {source}", dir.display())]
+    Locked { dir: PathBuf, source: io::Error },
+    #[error("cannot listen on {address}: {source}")]
+    Listen { address: SocketAddr, source: io::Error },
+    /// The replica failed while the node was running. It reports the reason only as text.
+    #[error("the node stays down: {0}")]
+    ReplicaFailed(String),
+    #[error("a second signal ended the node at once")]
+    Interrupted,
+}
+
+impl NodeError {
+    pub(super) fn data(error: impl Error + Send + Sync + 'static) -> NodeError {
+        NodeError::Data(Box::new(error))
+    }
+}

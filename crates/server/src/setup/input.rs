@@ -1,0 +1,66 @@
+//! Validates the names and addresses that an operator gives to a new node.
+
+use quartermaster_client::host_of;
+use quartermaster_core::domain::name::{check_new_name, is_name};
+use quartermaster_core::domain::state::NEWEST_RULES;
+
+use super::SetupError;
+use crate::{config, node};
+
+/// Returns the names for a node's API certificate: `given`, or the host of `api` if that is empty, plus loopback.
+pub fn certificate_hosts(given: Vec<String>, api: &str) -> Result<Vec<String>, SetupError> {
+    let host = api_host(api)?;
+    Ok(with_loopback(if given.is_empty() { vec![host] } else { given }))
+}
+
+/// Adds the loopback names. Every certificate has them, because commands on the node's own machine use them.
+pub fn with_loopback(mut hosts: Vec<String>) -> Vec<String> {
+    hosts.extend(["127.0.0.1", "::1", "localhost"].map(str::to_owned));
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
+/// Returns the host of an API URL. The URL must have a scheme, because other nodes and clients receive it unchanged.
+pub fn api_host(api: &str) -> Result<String, SetupError> {
+    let invalid = |why: &str| {
+        SetupError::invalid(format!("invalid --api {api}: {why}")).hint("use a URL such as https://10.0.0.11:8089")
+    };
+    if !api.contains("://") {
+        return Err(invalid("not a URL"));
+    }
+    host_of(api).map_err(|error| invalid(&error.to_string()))
+}
+
+/// Checks the name of a cluster or node that was given with `flag`.
+pub fn check_name(flag: &str, name: &str) -> Result<(), SetupError> {
+    if is_name(name) {
+        return Ok(());
+    }
+    let rule = "a name must have 1 to 100 characters, without `/` or control characters";
+    Err(SetupError::invalid(format!("invalid {flag} {name}: {rule}")))
+}
+
+/// Checks that an administrator can have this name and sign in with it.
+pub fn check_admin(name: &str) -> Result<(), SetupError> {
+    let rule =
+        "a user name must have 1 to 100 characters, without `/`, colons, control characters or surrounding spaces";
+    check_new_name(NEWEST_RULES, "user", name)
+        .map_err(|_refusal| SetupError::invalid(format!("invalid --admin {name}: {rule}")))
+}
+
+/// Checks that `zone` is a known time zone.
+pub fn check_zone(zone: &str) -> Result<(), SetupError> {
+    if node::is_zone(zone) {
+        return Ok(());
+    }
+    Err(SetupError::invalid(format!("invalid --zone {zone}: no such zone")).hint("use a name such as Europe/Berlin"))
+}
+
+/// Checks that `peer` is a host and a port.
+pub fn check_peer(peer: &str) -> Result<(), SetupError> {
+    if config::is_host_and_port(peer) {
+        return Ok(());
+    }
+    Err(SetupError::invalid(format!("invalid --peer {peer}: expected HOST:PORT")))
+}

@@ -1,0 +1,106 @@
+//! The directory that the nodes of `serve --form` share.
+//!
+//! | path | content |
+//! |---|---|
+//! | `NAME.waiting` | this node has started with an empty disk |
+//! | `NAME.formed` | this node has a data directory, and may have acknowledged writes |
+//! | `admin.password` | the administrator's password |
+//! | `operator/` | the CA; `operator.new/` until the first node's data directory is whole |
+//! | `api-ca.pem` | optional: the CA of the nodes' `--tls-cert` |
+//! | `lock` | held while a node founds the cluster |
+
+use std::fs;
+use std::path::PathBuf;
+
+use quartermaster_client::Secret;
+
+use super::dirs::{self, entries, mark, remove};
+use super::{SetupError, random_hex};
+
+/// Random bytes of a generated password.
+const PASSWORD_BYTES: usize = 16;
+
+/// The shared directory.
+pub(super) struct SharedDir(pub(super) PathBuf);
+
+impl SharedDir {
+    pub(super) fn operator(&self) -> PathBuf {
+        self.0.join("operator")
+    }
+
+    pub(super) fn new_operator(&self) -> PathBuf {
+        self.0.join("operator.new")
+    }
+
+    pub(super) fn password_file(&self) -> PathBuf {
+        self.0.join("admin.password")
+    }
+
+    pub(super) fn api_ca(&self) -> PathBuf {
+        self.0.join("api-ca.pem")
+    }
+
+    fn waiting(&self, name: &str) -> PathBuf {
+        self.0.join(format!("{name}.waiting"))
+    }
+
+    fn formed(&self, name: &str) -> PathBuf {
+        self.0.join(format!("{name}.formed"))
+    }
+
+    pub(super) fn is_waiting(&self, name: &str) -> bool {
+        self.waiting(name).exists()
+    }
+
+    pub(super) fn is_formed(&self, name: &str) -> bool {
+        self.formed(name).exists()
+    }
+
+    pub(super) fn note_waiting(&self, name: &str) -> Result<(), SetupError> {
+        mark(&self.waiting(name))
+    }
+
+    pub(super) fn note_formed(&self, name: &str) -> Result<(), SetupError> {
+        mark(&self.formed(name))?;
+        remove(&self.waiting(name))
+    }
+
+    /// Forgets a node that the cluster has removed.
+    pub(super) fn forget(&self, name: &str) -> Result<(), SetupError> {
+        remove(&self.formed(name))
+    }
+
+    /// Whether anything here shows that a cluster was founded.
+    pub(super) fn has_cluster(&self) -> Result<bool, SetupError> {
+        let shows = |path: &PathBuf| *path == self.operator() || path.extension().is_some_and(|end| end == "formed");
+        Ok(entries(&self.0)?.iter().any(shows))
+    }
+
+    /// Gives a new CA its name, unless there is one already.
+    pub(super) fn publish_operator(&self) -> Result<(), SetupError> {
+        let (new, operator) = (self.new_operator(), self.operator());
+        if !operator.exists() {
+            dirs::sync(&new)?;
+            fs::rename(&new, &operator).map_err(SetupError::file("create", &operator))?;
+        }
+        dirs::sync(&self.0)
+    }
+
+    /// Writes a random password, unless the operator has put one here.
+    pub(super) fn make_password(&self) -> Result<(), SetupError> {
+        if !self.password_file().exists() {
+            dirs::write_private(&self.password_file(), &format!("{}\n", random_hex(PASSWORD_BYTES)?))?;
+        }
+        quartermaster_replica::durable::sync_foreign(&self.password_file());
+        dirs::sync(&self.0)
+    }
+
+    pub(super) fn password(&self) -> Result<Secret, SetupError> {
+        let path = self.password_file();
+        let text = dirs::read_text(&path)?;
+        if text.trim().is_empty() {
+            return Err(SetupError::invalid(format!("the password file {} is empty", path.display())));
+        }
+        Ok(Secret::new(&text))
+    }
+}

@@ -1,0 +1,54 @@
+//! Creates tickets: the cluster reserves a node id, and the holder of the CA adds the certificates.
+
+use std::time::Duration;
+
+use quartermaster_client::{Client, Request, types};
+use quartermaster_core::domain::name::{hex, sha256};
+use quartermaster_replica::identity::{ClusterCa, Secret, Ticket, TicketMember};
+use quartermaster_types::duration;
+use serde_json::json;
+
+use super::{SetupError, certify};
+
+/// Number of random bytes in a ticket's secret.
+pub const SECRET_BYTES: usize = 32;
+
+/// The cluster's half of a ticket. The caller should revoke it if [`Grant::into_ticket`] fails.
+pub struct Grant {
+    pub granted: types::Ticket,
+    secret: String,
+}
+
+impl Grant {
+    /// Requests a new node id. The cluster only learns the hash of the secret.
+    pub async fn request(client: &Client, ttl: Duration) -> Result<Grant, SetupError> {
+        let secret = random_hex(SECRET_BYTES)?;
+        let body = json!({ "secret_hash": hex(&sha256(&[secret.as_bytes()])), "ttl_ms": duration::millis(ttl) });
+        let granted = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
+        Ok(Grant { granted, secret })
+    }
+
+    /// Adds the new node's certificates, which are valid for `hosts`.
+    pub fn into_ticket(self, authority: &ClusterCa, hosts: &[String]) -> Result<Ticket, SetupError> {
+        let Grant { granted, secret } = self;
+        if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
+            let cluster = granted.cluster_id;
+            return Err(SetupError::invalid(format!("the CA in --operator-dir does not belong to cluster {cluster}")));
+        }
+        let member = |types::Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api };
+        Ok(Ticket {
+            cluster: granted.cluster_id,
+            node: granted.node,
+            secret: Secret::new(secret),
+            members: granted.members.into_iter().map(member).collect(),
+            identity: certify(authority, granted.node, hosts)?,
+        })
+    }
+}
+
+/// Returns `bytes` random bytes in hexadecimal.
+pub fn random_hex(bytes: usize) -> Result<String, SetupError> {
+    let mut random = vec![0; bytes];
+    aws_lc_rs::rand::fill(&mut random)?;
+    Ok(hex(&random))
+}
