@@ -19,7 +19,7 @@ use super::{Failure, files, now, print};
 const ADMIN: &str = "admin";
 const CLAIMS: &str = "label = 'Sample license'\nquota = '100GB'\nseats = [{ type = 'sample', count = 5 }]";
 /// How long the node may take to start.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the node in a new directory, which goes when it stops.
 pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
@@ -70,8 +70,8 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
     let client = Client::new(ClientConfig {
         ca_pem: Some(files::read(&dir.join("ca.pem"), quartermaster_types::text::MAX_FILE_BYTES)?),
         credential: Credential::Basic { user: ADMIN.to_owned(), password: Secret::new(password) },
-        timeout: Some(START),
-        unreachable_patience: Some(START),
+        timeout: Some(START_TIMEOUT),
+        unreachable_patience: Some(START_TIMEOUT),
         ..ClientConfig::new([url])
     })?;
     // An earlier request would be an error in the log.

@@ -17,9 +17,9 @@ use quartermaster_server::setup::SetupError;
 /// The exit codes, as `--help` shows them.
 pub(super) const TABLE: &str = "\
 Exit codes:
-    0  done
-    1  failed, for a reason that has no code of its own
-    2  wrong usage: an invalid argument, or a missing or invalid file
+    0  success
+    1  failure without a more specific code
+    2  usage error: an invalid argument, or a missing or invalid file
     3  no node could be reached
     4  not signed in, or not allowed
     5  the cluster is not healthy, or has no quorum
@@ -218,7 +218,11 @@ fn unreachable_hint(tried: &[Attempt]) -> String {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Failure {
-        Failure::usage(error.to_string())
+        let failure = Failure::usage(error.to_string());
+        match error {
+            ConfigError::NotDataDir(_) => failure.hint("check --data-dir, and that the node's disk is mounted"),
+            _ => failure,
+        }
     }
 }
 

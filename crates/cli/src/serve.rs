@@ -1,10 +1,10 @@
 //! `serve`: runs a node in the foreground.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quartermaster_replica::durable;
-use quartermaster_server::config::{Manual, NodeConfig, NodeFile, Settings};
+use quartermaster_server::config::{ConfigError, Manual, NodeConfig, NodeFile, Settings};
 use quartermaster_server::node;
 use quartermaster_server::setup::form::Form;
 use quartermaster_server::setup::{self, bootstrap};
@@ -54,11 +54,9 @@ impl Serve {
         // one that this user may not see is reported when it is read
         let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
         if !self.form.is_wanted() && prepared.is_none() {
-            NodeFile::read(&data_dir).map_err(|error| match &settings.prepared {
-                Some(file) => {
-                    Failure::from(error).hint(format!("or put its file from `cluster prepare` at {}", file.display()))
-                }
-                None => error.into(),
+            NodeFile::read(&data_dir).map_err(|error| match error {
+                ConfigError::NotDataDir(_) => Failure::from(error).hint(empty_dir_hint(settings.prepared.as_deref())),
+                _ => error.into(),
             })?;
         }
         setup::remove_stale_marker(&data_dir)?;
@@ -71,4 +69,17 @@ impl Serve {
             (None, None) => Ok(node::run(config)?),
         }
     }
+}
+
+/// Explains how to set up an empty data directory. It never mentions `cluster init`, with which an operator who has lost
+/// a disk would create a second cluster.
+fn empty_dir_hint(prepared: Option<&Path>) -> String {
+    let next = match prepared {
+        Some(file) => format!("copy the file that it writes to {}", file.display()),
+        None => "pass the file that it writes to --prepared".to_owned(),
+    };
+    format!(
+        "for a new node, run `quartermaster cluster prepare HOST…` and {next}. If this node had data, mount its disk; \
+         if the disk is lost, use `quartermaster cluster prepare --replace HOST`"
+    )
 }

@@ -1,4 +1,4 @@
-//! Creates a cluster and its nodes' certificates. Runs offline, where the key of the cluster's CA is stored.
+//! `cluster init`: creates a new cluster's CA and the data directory of its first node. Runs offline.
 
 use std::path::PathBuf;
 
@@ -16,10 +16,10 @@ use crate::{Context, Failure, ask};
 /// Creates a cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Init {
-    /// The first node's data directory; must not exist yet, or be empty
+    /// The first node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Directory for the cluster's CA, whose key certifies new nodes; keep it off the nodes
+    /// Directory for the cluster's CA, whose key signs the certificates of new nodes; keep it off the nodes
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
     /// The cluster's name
@@ -43,13 +43,13 @@ pub(crate) struct Init {
     /// File with the administrator's password, - for standard input; without it you are prompted
     #[arg(long, value_name = "FILE")]
     admin_password_file: Option<PathBuf>,
-    /// A name or address in the API's certificate, besides loopback's; may be given several times [default: the host of --api]
+    /// Host name or address for the API certificate, in addition to loopback; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
 }
 
 impl Init {
-    /// Creates the cluster, and says how to go on.
+    /// Creates the cluster and prints the next step.
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let cluster = NewCluster {
             data_dir: self.data_dir.clone(),
@@ -66,8 +66,8 @@ impl Init {
         let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
         let dir = EmptyDir::create_with_undo(&self.data_dir, remove_ca)?;
         if ClusterCa::is_in(&self.operator_dir) {
-            return Err(Failure::usage(format!("{} has a CA already", self.operator_dir.display()))
-                .hint("name a new directory for a new cluster"));
+            return Err(Failure::usage(format!("{} already contains a CA", self.operator_dir.display()))
+                .hint("to replace a node that lost its disk, run `quartermaster cluster prepare --replace HOST`; for a separate cluster, choose a new directory"));
         }
         let authority = new_authority()?;
         let file = dir.fill(NodeFile::INIT_BEGUN, &authority.key_hash(), || cluster.write(&authority, password))?;

@@ -182,9 +182,9 @@ fn list_members(context: &Context, cluster: &Response<Cluster>) -> Result<(), Fa
 
 async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
     /// Largest file of certificates that is read, in bytes.
-    const PEM_BYTES: usize = 1 << 20;
+    const MAX_PEM_BYTES: usize = 1 << 20;
     let site = match file {
-        Some(file) => hex(&identity::site(&files::read_text(file, PEM_BYTES)?)?),
+        Some(file) => hex(&identity::site(&files::read_text(file, MAX_PEM_BYTES)?)?),
         None => {
             let too_old = || Failure::failed("this node names no site").hint("upgrade it, or give operator/ca.pem");
             status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?

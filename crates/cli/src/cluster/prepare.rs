@@ -82,7 +82,7 @@ impl Prepare {
         let members = self.members()?;
         dirs::create(&self.out_dir)?;
         let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
-            self.for_living_cluster(context, members).await?
+            self.for_existing_cluster(context, members).await?
         } else {
             self.for_new_cluster(context, &members)?
         };
@@ -153,7 +153,7 @@ impl Prepare {
         Ok(rows)
     }
 
-    async fn for_living_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
+    async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
         let (authority, client) = (ClusterCa::load(&self.operator_dir)?, context.client.connect()?);
         let cluster = status::cluster(&client).await.map_err(|failure| {
             let dir = self.operator_dir.display();
@@ -196,7 +196,7 @@ impl Prepare {
                 Err(failure) => return Err(failure),
             }
         }
-        if let Some(founder) = cluster.members.iter().find(|member| self.can_found_alone(member)) {
+        if let Some(founder) = cluster.members.iter().find(|member| self.can_create_alone(member)) {
             let host = api_host(&founder.api)?;
             context.out.say(&format!(
                 "note: the file of {} can still found a cluster on an empty disk while the other nodes are down; replace \
@@ -208,7 +208,7 @@ impl Prepare {
     }
 
     /// Returns whether the member's file founds a cluster without asking any other node.
-    fn can_found_alone(&self, member: &Member) -> bool {
+    fn can_create_alone(&self, member: &Member) -> bool {
         Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
             let is_valid = |founding: &Founding| founding.until >= wall_clock().timestamp();
             prepared.founding.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()

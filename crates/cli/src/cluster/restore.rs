@@ -20,7 +20,7 @@ use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, backup, blocking, files};
 
 /// By how many days cluster time steps forward by itself, at most.
-const STEP_DAYS: u64 = 40;
+const MAX_STEP_DAYS: u64 = 40;
 
 /// Begins a cluster from a backup.
 #[derive(Debug, Args)]
@@ -82,7 +82,7 @@ impl Restore {
             context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this is a trial"));
         }
         warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
-        if output["days_old"].as_u64().is_some_and(|days| days >= STEP_DAYS) {
+        if output["days_old"].as_u64().is_some_and(|days| days >= MAX_STEP_DAYS) {
             context
                 .out
                 .say("the backup is old: once the node runs, set the time by quartermaster cluster time --accept");

@@ -52,7 +52,7 @@ impl Time {
 }
 
 /// A clock that is further from those of a majority is wrong, in milliseconds.
-const WRONG_MS: u64 = 60_000;
+const MAX_SKEW_MS: u64 = 60_000;
 
 /// How far cluster time is from the nodes' clocks.
 pub(crate) fn difference(cluster: &Cluster) -> String {
@@ -61,7 +61,7 @@ pub(crate) fn difference(cluster: &Cluster) -> String {
     };
     let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
     let wrong = cluster.members.iter().filter_map(|member| {
-        let own = member.clock_ahead_ms.filter(|own| own.abs_diff(ahead) > WRONG_MS)?;
+        let own = member.clock_ahead_ms.filter(|own| own.abs_diff(ahead) > MAX_SKEW_MS)?;
         Some(format!(", but {} is {}", member.name, to_cluster_time(own)))
     });
     all + &wrong.collect::<String>()

@@ -1,26 +1,26 @@
-//! Checks the folders that a node reads from or writes to besides its data directory.
+//! Validates the license folder and the backup folder.
 
 use std::path::{Path, PathBuf};
 
-use super::{ConfigError, NodeConfig, refused};
+use super::{ConfigError, NodeConfig, invalid};
 
 pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
     let folders = [("license_folder", &config.license_folder), ("backup_folder", &config.backup_folder)];
     for (name, folder) in folders {
         if let Some(folder) = folder.as_ref().filter(|folder| !folder.is_absolute()) {
-            return Err(refused(format!("{name} {} is not an absolute path", folder.display())));
+            return Err(invalid(format!("{name} {} is not an absolute path", folder.display())));
         }
     }
     let Some(folder) = &config.backup_folder else { return Ok(()) };
-    // It need not exist: a share that is mounted late fails the backups until then, and must not keep the node down.
+    // The folder need not exist yet: a share that is mounted late should fail backups, not prevent the node's start.
     if real(folder).starts_with(real(&config.data_dir)) {
         let folder = folder.display();
-        return Err(refused(format!("backup_folder {folder} is inside the data directory, and would be lost with it")));
+        return Err(invalid(format!("backup_folder {folder} is inside the data directory, and would be lost with it")));
     }
     Ok(())
 }
 
-/// The path without links and `..`, as far as it exists.
+/// Canonicalizes the longest prefix of `path` that exists.
 fn real(path: &Path) -> PathBuf {
     let resolved = |part: &Path| Some(part.canonicalize().ok()?.join(path.strip_prefix(part).ok()?));
     path.ancestors().find_map(resolved).unwrap_or_else(|| path.to_owned())
@@ -31,7 +31,7 @@ mod tests {
     use crate::config::Settings;
 
     #[test]
-    fn backups_are_kept_apart_from_the_data() {
+    fn backup_folder_must_be_outside_the_data_directory() {
         let dir = tempfile::tempdir().expect("a directory");
         let (data, backups) = (dir.path().join("n1"), dir.path().join("backups"));
         std::fs::create_dir_all(data.join("backups")).expect("made");

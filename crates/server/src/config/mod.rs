@@ -22,9 +22,9 @@ use serde::Deserialize;
 /// Default log filter. openraft logs each failed attempt to reach a peer; Quartermaster logs an unreachable peer once.
 const DEFAULT_LOG: &str = "info,openraft=error";
 /// Maximum size of a configuration file, in bytes.
-const FILE_BYTES: usize = 1 << 20;
+const MAX_CONFIG_BYTES: usize = 1 << 20;
 /// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
-const HEARTBEAT_LEAST_MS: u64 = 10;
+const MIN_HEARTBEAT_MS: u64 = 10;
 
 /// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum ConfigError {
         why: String,
     },
     /// An unknown key in a file.
-    #[error("{} line {line}: `{key}` is no setting; the nearest is `{nearest}`", path.display())]
+    #[error("{} line {line}: unknown setting `{key}`; did you mean `{nearest}`?", path.display())]
     UnknownKey {
         /// The file.
         path: PathBuf,
@@ -49,9 +49,12 @@ pub enum ConfigError {
         /// The most similar setting.
         nearest: String,
     },
+    /// A directory without `node.toml`.
+    #[error("{} is not a data directory: it has no node.toml", .0.display())]
+    NotDataDir(PathBuf),
     /// Settings that contradict each other or are not safe.
     #[error("{0}")]
-    Refused(String),
+    Invalid(String),
 }
 
 /// The settings from one source; absent ones are `None`.
@@ -88,14 +91,14 @@ pub struct Settings {
     /// The private key of --tls-cert in PEM
     #[arg(long, env = "QUARTERMASTER_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// This node's file from `cluster prepare`, if it is there: an empty data directory becomes that node, and new
-    /// certificates in it are taken [default: none]
+    /// This node's file from `cluster prepare`. An empty data directory is set up from it, and renewed certificates
+    /// are loaded from it. Ignored if it does not exist [default: none]
     #[arg(long, env = "QUARTERMASTER_PREPARED", value_name = "FILE")]
     pub prepared: Option<PathBuf>,
     /// The only directory from which license files can be installed by name [default: none]
     #[arg(long, env = "QUARTERMASTER_LICENSE_FOLDER", value_name = "DIR")]
     pub license_folder: Option<PathBuf>,
-    /// Directory for the backups that `settings set --backup-every` schedules [default: this node creates none]
+    /// Directory for scheduled backups (see `settings set --backup-every`) [default: no backups on this node]
     #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
     pub backup_folder: Option<PathBuf>,
     /// When the disk is nearly full, drop the oldest usage records before their retention ends; otherwise a full disk
@@ -109,12 +112,12 @@ pub struct Settings {
     /// Maximum number of API connections from one address [default: 1024]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS_PER_ADDRESS", value_name = "N")]
     pub connections_per_address: Option<usize>,
-    /// Address of a proxy, or a network such as 10.0.0.0/8, whose X-Forwarded-For header names the client; may be given
+    /// Address or network (such as 10.0.0.0/8) of a proxy whose X-Forwarded-For header is trusted; may be given
     /// several times [default: none]
     #[arg(long, env = "QUARTERMASTER_TRUSTED_PROXY", value_name = "ADDRESS", value_delimiter = ',')]
     pub trusted_proxy: Option<Vec<Network>>,
-    /// Number of threads that handle requests; with 0, the replica's thread handles short requests and one thread the
-    /// others [default: 0 on one or two cores, otherwise one less than the number of cores, at most 8]
+    /// Number of threads that handle requests; with 0, short requests run on the replica's thread [default: 0 on one
+    /// or two cores, otherwise one less than the number of cores, at most 8]
     #[arg(long, env = "QUARTERMASTER_REQUEST_THREADS", value_name = "N")]
     pub request_threads: Option<usize>,
     /// How long a request may wait for the cluster, in milliseconds [default: 5000]
@@ -147,7 +150,7 @@ pub struct Settings {
 /// A node's complete configuration, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// The node's data directory; created by `cluster init`, `cluster join` or `serve --form`.
+    /// The node's data directory.
     pub data_dir: PathBuf,
     /// Address of the API.
     pub listen: SocketAddr,
@@ -155,7 +158,7 @@ pub struct NodeConfig {
     pub extra_listen: Vec<SocketAddr>,
     /// Address for connections from other nodes.
     pub peer_listen: SocketAddr,
-    /// Other addresses to try for nodes, by their ids.
+    /// Alternative peer addresses, by node id.
     pub peer_address: BTreeMap<u64, String>,
     /// Address for metrics and health checks.
     pub metrics_listen: SocketAddr,
@@ -226,7 +229,7 @@ impl Settings {
         toml::from_str(text).map_err(wrong)
     }
 
-    /// The names of all settings, as used in the file.
+    /// Returns the names of all settings, as used in the file.
     #[must_use]
     pub fn names() -> Vec<String> {
         let command = <Settings as clap::Args>::augment_args(clap::Command::new("settings"));
@@ -283,7 +286,7 @@ impl Settings {
             tls: match (self.tls_cert, self.tls_key) {
                 (Some(cert), Some(key)) => Some((cert, key)),
                 (None, None) => None,
-                _ => return Err(refused("tls_cert and tls_key must be set together")),
+                _ => return Err(invalid("tls_cert and tls_key must be set together")),
             },
             prepared: self.prepared,
             license_folder: self.license_folder,
@@ -307,7 +310,7 @@ impl Settings {
     }
 }
 
-/// Whether an address is a host and a port that can be connected to.
+/// Returns true if `address` has the form `HOST:PORT`.
 #[must_use]
 pub fn is_host_and_port(address: &str) -> bool {
     address
@@ -321,7 +324,9 @@ fn peer_addresses(given: &[String]) -> Result<BTreeMap<u64, String>, ConfigError
         let (node, address) = text.split_once('=')?;
         Some((node.parse().ok()?, address.to_owned())).filter(|_| is_host_and_port(address))
     };
-    let wrong = |text: &String| refused(format!("peer_address {text}: write ID=HOST:PORT, such as 2=10.0.0.12:8090"));
+    let wrong = |text: &String| {
+        invalid(format!("invalid peer_address {text}: expected ID=HOST:PORT, such as 2=10.0.0.12:8090"))
+    };
     given.iter().map(|text| parse(text).ok_or_else(|| wrong(text))).collect()
 }
 
@@ -331,41 +336,41 @@ impl NodeConfig {
         if self.plain_http
             && let Some(address) = std::iter::once(&self.listen).chain(&self.extra_listen).find(open)
         {
-            return Err(refused(format!(
-                "the API would serve {address} without TLS: plain_http is for loopback only; leave it out, and clients \
-                 use the cluster's ca.pem"
+            return Err(invalid(format!(
+                "cannot serve the API on {address} without TLS: plain_http is for loopback only; remove it, and give \
+                 clients the cluster's ca.pem"
             )));
         }
         if self.plain_peers && open(&&self.peer_listen) {
             let address = self.peer_listen;
-            return Err(refused(format!(
-                "nodes would connect to {address} without TLS: plain_peers is for loopback only"
+            return Err(invalid(format!(
+                "cannot accept peers on {address} without TLS: plain_peers is for loopback only"
             )));
         }
-        let (least, most) = self.election;
-        if self.heartbeat < Duration::from_millis(HEARTBEAT_LEAST_MS) || self.heartbeat * 2 > least || least >= most {
-            return Err(refused(format!(
-                "heartbeat_ms {} (at least {HEARTBEAT_LEAST_MS}), election_min_ms {} (at least twice the heartbeat) \
-                 and election_max_ms {} (more than the minimum) do not go together",
+        let (min, max) = self.election;
+        if self.heartbeat < Duration::from_millis(MIN_HEARTBEAT_MS) || self.heartbeat * 2 > min || min >= max {
+            return Err(invalid(format!(
+                "invalid timers: heartbeat_ms ({}) must be at least {MIN_HEARTBEAT_MS}, election_min_ms ({}) at least \
+                 twice the heartbeat, and election_max_ms ({}) greater than election_min_ms"
                 self.heartbeat.as_millis(),
-                least.as_millis(),
-                most.as_millis()
+                min.as_millis(),
+                max.as_millis()
             )));
         }
         folders::check(self)?;
         if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
-            return Err(refused("connections, connections_per_address and request_timeout_ms must be at least 1"));
+            return Err(invalid("connections, connections_per_address and request_timeout_ms must be at least 1"));
         }
         Ok(())
     }
 }
 
 fn read_bounded(path: &Path) -> Result<String, ConfigError> {
-    text::read_at_most(path, FILE_BYTES)
+    text::read_at_most(path, MAX_CONFIG_BYTES)
         .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })
 }
 
-/// The parser's own report would quote the line, which may hold a secret.
+/// Describes a syntax error without the parser's own report, which quotes the line and could reveal a secret.
 fn not_toml(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
     let why = text::parse_error(text, error.span().map(|span| span.start), error.message());
     ConfigError::File { path: path.to_owned(), why }
@@ -375,8 +380,8 @@ const fn loopback(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)
 }
 
-fn refused(why: impl Into<String>) -> ConfigError {
-    ConfigError::Refused(why.into())
+fn invalid(why: impl Into<String>) -> ConfigError {
+    ConfigError::Invalid(why.into())
 }
 
 #[cfg(test)]
@@ -388,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_word_everything_is_on_loopback_and_encrypted() {
+    fn defaults_use_loopback_and_tls() {
         let config = Settings::default().decide("/d".into()).expect("the defaults go together");
         assert_eq!(config.listen.to_string(), "127.0.0.1:8089");
         assert_eq!(config.peer_listen.to_string(), "127.0.0.1:8090");
@@ -407,15 +412,15 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelled_key_is_named_with_its_line_and_the_nearest() {
+    fn unknown_key_is_reported_with_its_line_and_a_suggestion() {
         let error = parse("# a node\nlisten = '127.0.0.1:1'\nheartbeet_ms = 50\n").expect_err("no such key");
-        assert_eq!(error.to_string(), "node.conf line 3: `heartbeet_ms` is no setting; the nearest is `heartbeat_ms`");
+        assert_eq!(error.to_string(), "node.conf line 3: unknown setting `heartbeet_ms`; did you mean `heartbeat_ms`?");
         assert!(parse("listen = 5").expect_err("no address").to_string().contains("line 1"));
         assert!(parse("listen = '").is_err());
     }
 
     #[test]
-    fn nothing_secret_goes_over_an_open_wire() {
+    fn plain_text_is_allowed_only_on_loopback() {
         let open: SocketAddr = "10.0.0.1:8089".parse().expect("an address");
         let plain = |listen, peer_listen| {
             let settings = Settings {
@@ -437,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_that_would_elect_for_ever_are_refused() {
+    fn inconsistent_election_timers_are_rejected() {
         for (heartbeat, least, most) in [(50, 60, 300), (50, 300, 300), (1, 150, 300)] {
             let settings = Settings {
                 heartbeat_ms: Some(heartbeat),

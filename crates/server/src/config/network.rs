@@ -1,4 +1,4 @@
-//! A network, such as 10.0.0.0/8, or a single address.
+//! Parses and matches IP networks, such as 10.0.0.0/8.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -6,18 +6,18 @@ use std::str::FromStr;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-/// All addresses that begin with the same bits. An IPv4 address in IPv6 form is the IPv4 address.
+/// An IP network or a single address. IPv4-mapped IPv6 addresses are treated as IPv4.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Network(IpNet);
 
-/// A text that is no network.
+/// The error for text that is not a valid network.
 #[derive(Debug, thiserror::Error)]
 #[error("{0:?} is neither an address nor a network such as 10.0.0.0/8")]
 pub struct NetworkError(String);
 
 impl Network {
-    /// Whether an address belongs to the network.
+    /// Returns true if `address` belongs to the network.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_has_the_addresses_that_begin_like_it() {
+    fn network_matches_addresses_by_prefix() {
         let has = |network: &str, address: &str| {
             let network: Network = network.parse().expect("a network");
             network.contains(address.parse().expect("an address"))
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_named() {
+    fn invalid_networks_are_rejected() {
         for text in ["", "n1", "10.0.0.0/33", "::1/129", "10.0.0.0/", "10.0.0.0/-1", "::ffff:10.0.0.0/8", "10.0.0.1:80"]
         {
             let error = text.parse::<Network>().expect_err(text).to_string();

@@ -5,9 +5,9 @@ use std::path::Path;
 use quartermaster_replica::durable;
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, read_bounded, refused};
+use super::{ConfigError, invalid, read_bounded};
 
-/// A node's identity. Written by `cluster init` and `cluster join`.
+/// A node's identity, written when its data directory is created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeFile {
@@ -32,11 +32,11 @@ impl NodeFile {
     pub const NAME: &str = "node.toml";
     /// Marks a data directory that `cluster init` is filling.
     pub const INIT_BEGUN: &str = "init-begun";
-    /// The same for `cluster join`.
+    /// Marks a data directory that `cluster join` is filling.
     pub const JOIN_BEGUN: &str = "join-begun";
-    /// The same for `cluster restore`.
+    /// Marks a data directory that `cluster restore` is filling.
     pub const RESTORE_BEGUN: &str = "restore-begun";
-    /// These markers, and what has begun. Without [`NodeFile::NAME`] beside one, the next attempt begins anew.
+    /// Each marker with the operation that writes it. If [`NodeFile::NAME`] is missing, a retry starts from scratch.
     pub const BEGUN: [(&str, &str); 3] = [
         (NodeFile::INIT_BEGUN, "`cluster init`"),
         (NodeFile::JOIN_BEGUN, "`cluster join`"),
@@ -50,22 +50,19 @@ impl NodeFile {
     pub fn read(data_dir: &Path) -> Result<NodeFile, ConfigError> {
         let path = data_dir.join(NodeFile::NAME);
         let dir = data_dir.display();
-        let there =
-            path.try_exists().map_err(|error| refused(format!("{dir} cannot be read by this user: {error}")))?;
+        let there = path.try_exists().map_err(|error| invalid(format!("cannot read {dir} as this user: {error}")))?;
         if !there {
             if let Some((_, what)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
-                return Err(refused(format!("{what} into {dir} was not finished: repeat it")));
+                return Err(invalid(format!("{what} into {dir} was interrupted: run it again")));
             }
-            let help =
-                "create one with `quartermaster cluster init`, or join a cluster with `quartermaster cluster join`";
-            return Err(refused(format!("{dir} is no node's data directory: {help}")));
+            return Err(ConfigError::NotDataDir(data_dir.to_owned()));
         }
         let text = read_bounded(&path)?;
         toml::from_str(&text).map_err(|error| super::not_toml(&path, &text, &error))
     }
 
-    /// Records which rules version a build must know to start in this data directory. It never goes down: after a crash
-    /// a node may load a state from before the upgrade.
+    /// Records the rules version that a build must support to start in this data directory. The version never
+    /// decreases, because after a crash a node may load a state from before the upgrade.
     ///
     /// # Errors
     /// If the file cannot be read or written.
@@ -78,7 +75,7 @@ impl NodeFile {
         file.replace(data_dir)
     }
 
-    /// Replaces the file of a data directory: after a crash, the old or the new one is there.
+    /// Atomically replaces the file of a data directory.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -88,12 +85,12 @@ impl NodeFile {
         written.map_err(|error| ConfigError::File { path, why: error.to_string() })
     }
 
-    /// The file's content.
+    /// Returns the file's content.
     ///
     /// # Errors
     /// If a value cannot be represented in TOML.
     pub fn render(&self) -> Result<String, ConfigError> {
-        toml::to_string(self).map_err(|error| refused(format!("{}: {error}", NodeFile::NAME)))
+        toml::to_string(self).map_err(|error| invalid(format!("{}: {error}", NodeFile::NAME)))
     }
 }
 
@@ -102,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_a_node_is_survives_its_file() {
+    fn node_file_round_trips() {
         let file = NodeFile {
             cluster: "c".into(),
             node: 2,
@@ -112,7 +109,7 @@ mod tests {
             needs_a_quartermaster_that_knows_rules: None,
         };
         let dir = tempfile::tempdir().expect("a directory");
-        assert!(NodeFile::read(dir.path()).expect_err("empty").to_string().contains("cluster init"));
+        assert_eq!(NodeFile::read(dir.path()), Err(ConfigError::NotDataDir(dir.path().to_owned())));
         std::fs::write(dir.path().join(NodeFile::NAME), file.render().expect("text")).expect("written");
         assert_eq!(NodeFile::read(dir.path()), Ok(file.clone()));
         assert!(!file.render().expect("text").contains("rules"), "the first release reads it");

@@ -1,4 +1,4 @@
-//! The client's address, which proxies that an operator trusts pass on in `X-Forwarded-For`.
+//! Determines the client's address, using `X-Forwarded-For` if the request came through a trusted proxy.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -6,11 +6,13 @@ use hyper::HeaderMap;
 
 use crate::config::Network;
 
-/// Each proxy appends the address that it was called from.
+/// Each proxy appends the address from which it received the request.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// The address that a request comes from: `peer`, or, if that is a trusted proxy, whom it names. The header is read
-/// from its end, up to the first address that is no trusted proxy: the client may have written what is before it.
+/// Returns the address that a request comes from.
+///
+/// If `peer` is a trusted proxy, the header is read from right to left until the first untrusted address. Anything
+/// further left may have been forged by the client.
 pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[Network]) -> IpAddr {
     let is_trusted = |address: IpAddr| trusted.iter().any(|network| network.contains(address));
     let values = headers.get_all(FORWARDED_FOR).iter().rev().map(|value| value.to_str().unwrap_or_default());
@@ -24,7 +26,7 @@ pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[Netwo
     address
 }
 
-/// An address, also one with a port, as some proxies write it.
+/// Parses one address of the header. Some proxies add a port.
 fn parse(hop: &str) -> Option<IpAddr> {
     let hop = hop.trim();
     let address = hop.parse().or_else(|_port| hop.parse::<SocketAddr>().map(|address| address.ip()));
@@ -45,16 +47,16 @@ mod tests {
     }
 
     #[test]
-    fn only_what_trusted_proxies_say_counts() {
-        assert_eq!(from("192.0.2.1", &["198.51.100.7"]), "192.0.2.1", "it is no proxy");
+    fn forwarded_addresses_are_used_only_from_trusted_proxies() {
+        assert_eq!(from("192.0.2.1", &["198.51.100.7"]), "192.0.2.1", "an untrusted peer");
         assert_eq!(from("10.0.0.1", &[]), "10.0.0.1");
         assert_eq!(from("10.0.0.1", &["198.51.100.7"]), "198.51.100.7");
-        assert_eq!(from("10.0.0.1", &["203.0.113.9, 198.51.100.7, 10.0.0.2"]), "198.51.100.7", "a client's own words");
+        assert_eq!(from("10.0.0.1", &["203.0.113.9, 198.51.100.7, 10.0.0.2"]), "198.51.100.7", "a forged entry");
         assert_eq!(from("10.0.0.1", &["203.0.113.9", "198.51.100.7,10.0.0.2"]), "198.51.100.7", "several headers");
         assert_eq!(from("10.0.0.1", &["10.0.0.3, 10.0.0.2"]), "10.0.0.3", "a proxy's own request");
         assert_eq!(from("::1", &["::ffff:198.51.100.7"]), "198.51.100.7");
         assert_eq!(from("::1", &["198.51.100.7:4711"]), "198.51.100.7");
         assert_eq!(from("::1", &["[2001:db8::7]:4711"]), "2001:db8::7");
-        assert_eq!(from("10.0.0.1", &["198.51.100.7, unknown"]), "10.0.0.1", "who that was, nobody knows");
+        assert_eq!(from("10.0.0.1", &["198.51.100.7, unknown"]), "10.0.0.1", "an invalid entry");
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// A stream whose writes fail if the client reads nothing for longer than `stall`: an unread response uses memory.
+/// A stream whose writes fail if the client reads nothing for longer than `stall`, so that unread responses cannot
+/// hold memory indefinitely.
 ///
 /// It does not support vectored writes, so that hyper joins the parts of a small response into one buffer: a `send`
 /// takes a microsecond less in the kernel than a `writev`.
@@ -25,7 +26,7 @@ impl<T> StallLimited<T> {
         StallLimited { inner, stall, stalled: None, idle }
     }
 
-    /// Runs the timeout while a write is pending.
+    /// Starts or continues the stall timer if `poll` is pending, and resets it otherwise.
     fn watch<R>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<R>>) -> Poll<io::Result<R>> {
         if poll.is_ready() {
             if self.stalled.take().is_some() {
@@ -68,19 +69,20 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for StallLimited<T> {
     }
 }
 
-/// The idle timeout of a connection: it is closed if no request arrives for too long. This includes the time before the
-/// first request, while hyper still detects the HTTP version. There is one timer per connection, which checks from time
-/// to time; hyper's own timer would be set and cancelled for every request.
+/// Tracks how long a connection has been idle, including the time before its first request.
+///
+/// One timer per connection wakes up occasionally and checks this state. That is cheaper than hyper's own timeout,
+/// which sets and cancels a timer for every request.
 pub(super) struct Idle {
     activity: Mutex<Activity>,
 }
 
 struct Activity {
     running: usize,
-    /// Whether the client still has to read a response: hyper has taken it, but the socket has not.
+    /// True if hyper has buffered response bytes that the socket has not accepted yet.
     writing: bool,
     /// How long the connection may now be idle; `None` before the first request.
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     since: Instant,
 }
 
@@ -89,15 +91,15 @@ pub(super) struct Running(Arc<Idle>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let mut now = self.0.lock();
-        now.running -= 1;
-        now.since = Instant::now();
+        let mut activity = self.0.lock();
+        activity.running -= 1;
+        activity.since = Instant::now();
     }
 }
 
 impl Idle {
     pub(super) fn new() -> Idle {
-        Idle { activity: Mutex::new(Activity { running: 0, writing: false, patience: None, since: Instant::now() }) }
+        Idle { activity: Mutex::new(Activity { running: 0, writing: false, timeout: None, since: Instant::now() }) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Activity> {
@@ -105,19 +107,20 @@ impl Idle {
     }
 
     fn set_writing(&self, writing: bool) {
-        let mut now = self.lock();
-        (now.writing, now.since) = (writing, Instant::now());
+        let mut activity = self.lock();
+        activity.writing = writing;
+        activity.since = Instant::now();
     }
 
-    /// Marks the start of a request. After its end, the next request's head must arrive within `patience`.
-    pub(super) fn begin(self: &Arc<Self>, patience: Duration) -> Running {
-        let mut now = self.lock();
-        now.running += 1;
-        now.patience = Some(patience);
+    /// Marks the start of a request. After its end, the next request's head must arrive within `timeout`.
+    pub(super) fn begin(self: &Arc<Self>, timeout: Duration) -> Running {
+        let mut activity = self.lock();
+        activity.running += 1;
+        activity.timeout = Some(timeout);
         Running(Arc::clone(self))
     }
 
-    /// The number of running requests.
+    /// Returns the number of running requests.
     #[cfg(test)]
     pub(super) fn running(&self) -> usize {
         self.lock().running
@@ -128,12 +131,12 @@ impl Idle {
     pub(super) async fn wait_until_idle(&self, first: Duration) {
         loop {
             let end = {
-                let now = self.lock();
-                let most = now.patience.unwrap_or(first);
-                if now.running > 0 || now.writing {
-                    Instant::now() + most.max(Duration::from_millis(1))
+                let activity = self.lock();
+                let timeout = activity.timeout.unwrap_or(first);
+                if activity.running > 0 || activity.writing {
+                    Instant::now() + timeout.max(Duration::from_millis(1))
                 } else {
-                    now.since + most
+                    activity.since + timeout
                 }
             };
             if end <= Instant::now() {
@@ -151,7 +154,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_ends_when_nothing_was_asked_for_too_long() {
+    async fn idle_timeout_runs_only_between_requests() {
         let (idle, hour) = (Arc::new(Idle::new()), Duration::from_secs(3_600));
         assert!(idle.wait_until_idle(hour).now_or_never().is_none(), "the first request may still come");
         assert!(idle.wait_until_idle(Duration::ZERO).now_or_never().is_some());

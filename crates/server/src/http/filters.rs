@@ -1,5 +1,7 @@
-//! The warp filters that choose who answers a request: health, metrics, the console or a dialect. The last one takes
-//! every request, so no rejection of warp's reaches a client, and each error has the format of its dialect.
+//! Dispatches each request to the health checks, the metrics, the console or a dialect.
+//!
+//! The last filter accepts every request, so warp's own rejections never reach a client and each error has the format
+//! of its dialect.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -22,41 +24,41 @@ use warp::{Filter, Rejection, Reply as _};
 use super::client_address::client_address;
 use super::{ServerState, Serves, health, metrics_endpoint};
 
-/// Largest part of a request's time that its body may take. So whoever sends too slowly hears that, and that nothing was
-/// done, before the request as a whole is too late.
-const BODY_SHARE: f32 = 0.9;
+/// Maximum share of the request timeout that reading the body may take. A slow sender then gets a clear error that
+/// says nothing was changed, instead of a timeout with an unknown outcome.
+const MAX_BODY_SHARE: f32 = 0.9;
 
-/// What the listener adds to each request's extensions.
+/// Connection details that the listener adds to each request's extensions.
 #[derive(Clone)]
 pub(super) struct Arrival {
     pub(super) state: Arc<ServerState>,
     /// The address at the other end of the connection.
     pub(super) peer: IpAddr,
-    /// warp's stream of a body does not tell.
+    /// True if the request has a body. warp's body stream does not expose this.
     pub(super) has_body: bool,
 }
 
-/// Everything that a listener serves.
+/// Returns the filter that handles all requests of a listener.
 pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
-    // Rare requests have boxed futures, so that they do not enlarge that of all requests.
+    // The futures of rare requests are boxed, because the combined future is as large as its largest branch.
     let health = path(|first, _| matches!(first, "livez" | "readyz" | "healthz"))
-        .and(answer(|state, request| async move { health::handle(&state, &request.head).await }.boxed()));
+        .and(respond(|state, request| async move { health::handle(&state, &request.head).await }.boxed()));
     let is_metrics = path(|first, is_last| first == "metrics" && is_last);
     match serves {
         Serves::Metrics => {
             let metrics = is_metrics
-                .and(answer(|state, request| async move { metrics_endpoint::serve(&state, &request.head).await }));
-            let other = answer(|_, request| future::ready(refusal(&request.head, BadRequest::UnknownPath)));
+                .and(respond(|state, request| async move { metrics_endpoint::serve(&state, &request.head).await }));
+            let other = respond(|_, request| future::ready(refusal(&request.head, BadRequest::UnknownPath)));
             health.or(metrics).unify().or(other).unify().boxed()
         }
         Serves::Api => {
-            let metrics = is_metrics.and(answer(|state, request| {
+            let metrics = is_metrics.and(respond(|state, request| {
                 async move { metrics_endpoint::serve_authorized(&state, &request.head).await }.boxed()
             }));
             let console = path(|first, _| first == "ui").or(browser_at_root()).unify();
             let console =
-                console.and(answer(|state, request| async move { state.console.serve(request).await }.boxed()));
-            let dialect = answer(|state, request| {
+                console.and(respond(|state, request| async move { state.console.serve(request).await }.boxed()));
+            let dialect = respond(|state, request| {
                 DialectId::of_path(&request.head.path).serve(Arc::clone(&state.context), request)
             });
             // Nearly all requests are for our own API, so it is tried first.
@@ -66,8 +68,8 @@ pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
     }
 }
 
-/// Takes paths by their first segment, and by whether that is their last. Unlike `warp::path`, it decodes the segment
-/// and passes over empty ones, as the dialects do: a base URL that ends in a slash makes `//readyz`.
+/// Matches a path by its first segment and by whether that is the only one. Unlike `warp::path`, this decodes the
+/// segment and skips empty ones, as the dialects do: a base URL with a trailing slash produces `//readyz`.
 fn path(matches: fn(&str, bool) -> bool) -> impl Filter<Extract = (), Error = Rejection> + Copy {
     let check = move |path: FullPath| {
         let mut segments = path.as_str().split('/').filter(|segment| !segment.is_empty());
@@ -77,7 +79,7 @@ fn path(matches: fn(&str, bool) -> bool) -> impl Filter<Extract = (), Error = Re
     warp::path::full().and_then(check).untuple_one()
 }
 
-/// For programs, the root is Elasticsearch's.
+/// Matches a browser's request for `/`. Other clients get the Elasticsearch dialect there.
 fn browser_at_root() -> impl Filter<Extract = (), Error = Rejection> + Copy {
     let accept = path(|first, _| first.is_empty()).and(warp::get()).and(warp::header("accept"));
     accept.and_then(|accept: String| pass_if(console::prefers_html(&accept))).untuple_one()
@@ -87,8 +89,8 @@ fn pass_if(is_match: bool) -> future::Ready<Result<(), Rejection>> {
     future::ready(if is_match { Ok(()) } else { Err(warp::reject()) })
 }
 
-/// Takes every request, and has `handler` answer it.
-fn answer<F: Future<Output = Response> + Send>(
+/// Returns a filter that accepts every request and passes it to `handler`.
+fn respond<F: Future<Output = Response> + Send>(
     handler: impl Fn(Arc<ServerState>, Request) -> F + Copy + Send + Sync,
 ) -> impl Filter<Extract = (warp::reply::Response,), Error = Rejection> + Copy {
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
@@ -112,7 +114,8 @@ fn parse<B: Buf>(
     arrival: &Arrival,
     body: impl Stream<Item = Result<B, warp::Error>> + Send + Sync + 'static,
 ) -> Result<Request, Response> {
-    let (now, limits) = (Instant::now(), &arrival.state.limits);
+    let now = Instant::now();
+    let limits = &arrival.state.limits;
     let peer = client_address(&raw.headers, arrival.peer, &arrival.state.trusted_proxies);
     let (head, malformed) = Head::of(raw, peer, now + limits.request);
     if let Some(malformed) = malformed {
@@ -120,7 +123,7 @@ fn parse<B: Buf>(
     }
     let body =
         body.map_ok(|mut chunk| -> Bytes { chunk.copy_to_bytes(chunk.remaining()) }).map_err(std::io::Error::other);
-    let deadline = now + limits.body.min(limits.request.mul_f32(BODY_SHARE));
+    let deadline = now + limits.body.min(limits.request.mul_f32(MAX_BODY_SHARE));
     Ok(Request { head: Arc::new(head), body: if arrival.has_body { Body::new(body, deadline) } else { Body::empty() } })
 }
 
@@ -128,7 +131,7 @@ fn refusal(head: &Head, why: BadRequest) -> Response {
     DialectId::of_path(&head.path).error(head, &ApiError::BadRequest(why))
 }
 
-/// The response to a request line without a path, such as that of CONNECT. warp would panic on it.
+/// Returns the response to a request without a path, such as CONNECT. warp would panic on such a request.
 pub(super) fn no_path(method: Method, peer: IpAddr) -> warp::reply::Response {
     let (head, _) = Head::of(
         Raw { method, path: String::new(), query: String::new(), headers: HeaderMap::new() },

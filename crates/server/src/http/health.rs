@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::ServerState;
 
-/// How long a check may wait for the replica's local state, which is available at once unless something is stuck.
+/// Timeout for reading the replica's local state, which is available immediately unless the replica is stuck.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The kind of health check.
@@ -27,7 +27,7 @@ pub enum Probe {
 }
 
 impl Probe {
-    /// The name in metrics.
+    /// Returns the probe's label in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -42,19 +42,19 @@ impl Probe {
 pub struct Check {
     /// The check's name.
     pub name: &'static str,
-    /// Whether it passes.
+    /// True if the check passed.
     pub ok: bool,
     /// The reason for a failure, or the current status.
     pub detail: String,
 }
 
-/// A node's health.
+/// Runs a node's health checks.
 pub struct Health {
     replica: Replica,
 }
 
 impl Health {
-    /// The health of a node with this replica.
+    /// Creates the health checks for `replica`.
     #[must_use]
     pub fn new(replica: Replica) -> Health {
         Health { replica }
@@ -63,7 +63,7 @@ impl Health {
     /// Runs all checks of one kind. `local` omits those that depend on other nodes.
     pub async fn checks(&self, probe: Probe, local: bool, stopping: bool) -> Vec<Check> {
         let status = self.replica.status();
-        // the liveness check decides about restarts, so it must not report problems that a restart does not solve
+        // A failed liveness check causes a restart, so it must not report problems that a restart cannot solve.
         let failed = if probe == Probe::Live { status.failure.clone() } else { status.problem.clone() };
         let mut checks = vec![Check {
             name: "replica",
@@ -76,7 +76,7 @@ impl Health {
         checks.push(Check {
             name: "not_stopping",
             ok: !stopping,
-            detail: if stopping { "this node stops" } else { "serving" }.to_owned(),
+            detail: if stopping { "this node is stopping" } else { "serving" }.to_owned(),
         });
         if !local {
             checks.push(leader(&status));
@@ -91,14 +91,14 @@ impl Health {
     }
 }
 
-/// Whether this node takes writes.
+/// Checks that this node can accept writes.
 fn leader(status: &Status) -> Check {
     let detail = match (status.quorum_lost, status.leader) {
         (Some(_), _) if status.is_removed => "this node was removed from the cluster".to_owned(),
         (Some(lost), _) => format!("no majority has confirmed a leader for {} s", lost.as_secs()),
-        (None, _) if status.is_busy => "busy: this node gets no writes through".to_owned(),
+        (None, _) if status.is_busy => "busy: writes on this node are not completing".to_owned(),
         (None, Some(leader)) => format!("node {leader}"),
-        (None, None) => "an election is under way".to_owned(),
+        (None, None) => "an election is in progress".to_owned(),
     };
     Check { name: "raft_leader", ok: status.quorum_lost.is_none() && !status.is_busy, detail }
 }
@@ -112,8 +112,12 @@ struct HealthReport<'a> {
 /// Handles all health paths.
 pub(super) async fn handle(state: &ServerState, head: &Head) -> Response {
     if head.method != Method::GET && head.method != Method::HEAD {
-        return Response::of(StatusCode::METHOD_NOT_ALLOWED, "text/plain; charset=utf-8", "only GET\n")
-            .with("allow", "GET, HEAD");
+        return Response::of(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "text/plain; charset=utf-8",
+            "only GET and HEAD are allowed\n",
+        )
+        .with("allow", "GET, HEAD");
     }
     let segments: Vec<&str> = head.path.iter().map(String::as_str).collect();
     let (probe, one) = match segments.as_slice() {

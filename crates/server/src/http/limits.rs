@@ -1,5 +1,5 @@
-//! Limits for connections and requests. Settings determine the number of connections, the request timeout and the time
-//! for shutdown; the others are fixed.
+//! Limits for connections and requests. The connection limits, the request timeout and the drain timeout are
+//! configurable; the others are fixed.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,20 +15,20 @@ pub struct Limits {
     pub connections_per_address: usize,
     /// Maximum size of a request's head, in bytes.
     pub head_bytes: usize,
-    /// How long a request's head may take, including the idle time before it.
+    /// Timeout for receiving a request's head, including the idle time before it.
     pub head: Duration,
-    /// How long a request's body may take.
+    /// Timeout for receiving a request's body.
     pub body: Duration,
-    /// How long a request may take until its response begins.
+    /// Timeout from the start of a request to the start of its response.
     pub request: Duration,
-    /// How long a TLS handshake may take.
+    /// Timeout for the TLS handshake.
     pub handshake: Duration,
-    /// How long a client may read nothing while a response is sent.
+    /// Timeout for a client that stops reading a response.
     pub stall: Duration,
     /// Maximum age of a connection. It is then closed gracefully, so that clients see renewed certificates and spread
     /// over the nodes.
     pub age: Duration,
-    /// How long running requests may take when the node stops.
+    /// Time that running requests get to finish when the node stops.
     pub drain: Duration,
 }
 
@@ -59,7 +59,7 @@ pub enum LimitReached {
 }
 
 impl LimitReached {
-    /// The limit's name in metrics.
+    /// Returns the limit's label in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -106,7 +106,7 @@ impl ConnectionLimiter {
         Ok(ConnectionSlot { limiter: self.clone(), address })
     }
 
-    /// The current number of connections.
+    /// Returns the current number of connections.
     #[must_use]
     pub fn count(&self) -> usize {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner).total
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_given_back_and_no_address_takes_them_all() {
+    fn limits_apply_in_total_and_per_address() {
         let limits = Limits { connections: 3, connections_per_address: 2, ..Limits::default() };
         let (limiter, one, two) =
             (ConnectionLimiter::default(), IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));

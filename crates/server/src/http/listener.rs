@@ -34,22 +34,23 @@ use super::tls::Tls;
 use super::write_batching::{Socket, WriteBatcher};
 use super::{ServerState, Serves};
 
-/// How long the accept loop waits after an error, such as a lack of file descriptors.
+/// Delay after a failed `accept`, so that running out of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Maximum number of connections to the port for metrics.
-const METRICS_CONNECTIONS: usize = 64;
-/// How much of a plain HTTP request on the TLS port is read and thrown away, and for how long.
-const PLAIN_BYTES: u64 = 64 << 10;
-const PLAIN_TIME: Duration = Duration::from_secs(2);
+/// Maximum number of connections to the metrics port.
+const MAX_METRICS_CONNECTIONS: usize = 64;
+/// Maximum number of bytes that are read and discarded from a plain HTTP request on the TLS port.
+const MAX_DISCARDED_BYTES: u64 = 64 << 10;
+/// Timeout for responding to such a request.
+const PLAIN_HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of open streams on one HTTP/2 connection.
-const STREAMS: u32 = 100;
+const MAX_STREAMS: u32 = 100;
 /// The idle timeout of an HTTP/2 connection, as a multiple of the timeout for a request's head. On HTTP/1 both are
-/// equal, since the wait for the next head counts into its timeout.
+/// equal, because the wait for the next request counts toward the head's timeout.
 const IDLE_FACTOR: u32 = 12;
 
 /// A running listener.
 pub struct Listener {
-    /// The address it listens on.
+    /// The bound address.
     pub address: SocketAddr,
     task: tokio::task::JoinHandle<()>,
     stop: watch::Sender<bool>,
@@ -67,6 +68,7 @@ impl Listener {
         tls: Option<Tls>,
         runtime: &Handle,
     ) -> io::Result<Listener> {
+        // A socket is registered with the runtime that creates it, so it must be bound there.
         let listener = runtime.spawn(TcpListener::bind(address)).await.map_err(io::Error::other)??;
         let address = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
@@ -76,7 +78,7 @@ impl Listener {
         Ok(Listener { address, task, stop })
     }
 
-    /// Accepts no more connections, waits up to [`Limits::drain`] for running requests, then closes the remaining
+    /// Stops accepting connections, waits up to [`Limits::drain`] for running requests, then closes the remaining
     /// connections.
     pub async fn stop(self) {
         self.stop.send_replace(true);
@@ -99,6 +101,7 @@ async fn accept(accepting: Accepting, listener: TcpListener) {
     let mut stopping = accepting.stopping.clone();
     let limiter = match accepting.serves {
         Serves::Api => accepting.state.connections.clone(),
+        // A separate limiter keeps probes and scrapes working when the API has reached its connection limit.
         Serves::Metrics => ConnectionLimiter::default(),
     };
     let mut connections = JoinSet::new();
@@ -116,6 +119,7 @@ async fn accept(accepting: Accepting, listener: TcpListener) {
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
+            // Reaps finished tasks, which would otherwise accumulate in the set.
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
         }
     }
@@ -137,7 +141,7 @@ async fn stop_requested(stopping: &mut watch::Receiver<bool>) {
 fn admit(accepting: &Accepting, limiter: &ConnectionLimiter, tasks: &mut JoinSet<()>, stream: TcpStream, peer: IpAddr) {
     let limits = match accepting.serves {
         Serves::Api => accepting.state.limits.clone(),
-        Serves::Metrics => Limits { connections: METRICS_CONNECTIONS, ..accepting.state.limits.clone() },
+        Serves::Metrics => Limits { connections: MAX_METRICS_CONNECTIONS, ..accepting.state.limits.clone() },
     };
     let slot = match limiter.acquire(peer.to_canonical(), &limits) {
         Ok(slot) => slot,
@@ -172,7 +176,7 @@ async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr) {
     let limits = accepting.state.limits.clone();
     let until = Instant::now() + limits.handshake;
     if accepting.tls.is_some() && speaks_plain_http(&stream, until).await {
-        answer_plain_http(stream).await;
+        reject_plain_http(stream).await;
         return;
     }
     let stream = Socket::new(stream, accepting.batcher.clone());
@@ -186,15 +190,15 @@ async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr) {
     }
 }
 
-/// Whether a client begins with a letter, as HTTP's methods do, where a TLS handshake begins with the byte 22.
+/// Returns true if the client's first byte is a letter, as in an HTTP method. A TLS handshake starts with byte 22.
 async fn speaks_plain_http(stream: &TcpStream, until: Instant) -> bool {
     let mut first = [0];
     matches!(timeout_at(until, stream.peek(&mut first)).await, Ok(Ok(1))) && first[0].is_ascii_uppercase()
 }
 
-/// Tells a client that it has to use https, in words that it can show.
-async fn answer_plain_http(mut stream: TcpStream) {
-    let text = "this port speaks HTTPS: begin the address with https://\n";
+/// Tells a plain HTTP client to use HTTPS. A failed handshake would only show it a reset connection.
+async fn reject_plain_http(mut stream: TcpStream) {
+    let text = "this port speaks HTTPS: use https:// in the address\n";
     let response = format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}",
         text.len()
@@ -202,11 +206,11 @@ async fn answer_plain_http(mut stream: TcpStream) {
     let sent = async {
         stream.write_all(response.as_bytes()).await?;
         stream.shutdown().await?;
-        // closing with bytes unread would reset the connection before the client has read the answer
-        tokio::io::copy(&mut stream.take(PLAIN_BYTES), &mut tokio::io::sink()).await
+        // Closing a socket with unread bytes resets the connection, possibly before the client has read the response.
+        tokio::io::copy(&mut stream.take(MAX_DISCARDED_BYTES), &mut tokio::io::sink()).await
     };
-    if let Ok(Err(error)) = timeout(PLAIN_TIME, sent).await {
-        tracing::debug!(%error, "a client of plain HTTP went away");
+    if let Ok(Err(error)) = timeout(PLAIN_HTTP_TIMEOUT, sent).await {
+        tracing::debug!(%error, "a plain HTTP client disconnected early");
     }
 }
 
@@ -217,14 +221,14 @@ fn protocol(limits: &Limits) -> auto::Builder<TokioExecutor> {
         // The connection's idle timeout replaces this timer, see `connection`.
         .header_read_timeout(None)
         // `max_headers` keeps its default of 100: if it is set, hyper allocates the headers' buffer for each request.
-        // `half_close` stays off: with it, a client that disconnects while it waits for a seat is not noticed, and the
-        // seat is taken for nobody.
+        // `half_close` stays off: with it, hyper does not notice a client that disconnects while it waits for a seat,
+        // and the seat would be granted to a client that is gone.
         .max_buf_size(limits.head_bytes.max(8192));
     builder
         .http2()
         .timer(TokioTimer::new())
         .max_header_list_size(u32::try_from(limits.head_bytes).unwrap_or(u32::MAX))
-        .max_concurrent_streams(STREAMS)
+        .max_concurrent_streams(MAX_STREAMS)
         .keep_alive_interval(limits.head)
         .keep_alive_timeout(limits.head);
     builder
@@ -236,12 +240,13 @@ where
 {
     let Accepting { state, serves, mut stopping, .. } = accepting;
     let idle = Arc::new(Idle::new());
-    let (filters, requests) = (warp::service(routes(serves)), Arc::clone(&idle));
+    let filters = warp::service(routes(serves));
+    let requests = Arc::clone(&idle);
     let head = limits.head;
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
-        // On HTTP/1 the wait for a head counts into its timeout; an HTTP/2 connection may be idle for longer.
-        let patience = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
-        let running = requests.begin(patience);
+        // On HTTP/1, idle time counts toward the next head's timeout. An HTTP/2 connection may be idle for longer.
+        let idle_timeout = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
+        let running = requests.begin(idle_timeout);
         let is_head = request.method() == Method::HEAD;
         let response = if request.uri().path_and_query().is_some() && request.method() != Method::CONNECT {
             let has_body = !request.body().is_end_stream();
@@ -282,7 +287,7 @@ where
     }
 }
 
-/// The response to HEAD: as long as it says, and without a body, which hyper would send over HTTP/2.
+/// Turns a response into one for HEAD: keeps its length but drops the body, which hyper would send over HTTP/2.
 fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
     if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
         response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
@@ -290,10 +295,10 @@ fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
     response
 }
 
-/// Why the server ends a connection.
+/// The way in which the server closes a connection.
 enum End {
-    /// Its maximum age is reached or the listener stops: running requests are completed.
+    /// Running requests may finish. Used when the connection reaches its maximum age or the listener stops.
     Graceful,
-    /// It has been idle for too long.
+    /// The connection is dropped. Used when it has been idle for too long.
     Immediate,
 }

@@ -1,5 +1,5 @@
-//! `/metrics`: without credentials on the metrics listener; on the API's listeners it requires the right
-//! `read_metrics`.
+//! Serves `/metrics`. The metrics listener requires no credentials; the API listeners require the `read_metrics`
+//! permission.
 
 use std::collections::BTreeMap;
 
@@ -35,10 +35,10 @@ use super::seat_releases::SeatReleases;
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Maximum number of pools, of stacks, of seat types and of tokens with their own series; the others are omitted.
-const SERIES: usize = 1_000;
+const MAX_SERIES: usize = 1_000;
 
 /// Maximum number of messages that a scrape counts.
-const MESSAGES: usize = 10_000;
+const MAX_MESSAGES: usize = 10_000;
 
 /// Serves the metrics without checking credentials.
 pub async fn serve(state: &ServerState, head: &Head) -> Response {
@@ -52,7 +52,7 @@ pub async fn serve(state: &ServerState, head: &Head) -> Response {
     }
 }
 
-/// Serves the metrics to users with the right `read_metrics`.
+/// Serves the metrics to users with the `read_metrics` permission.
 pub(super) async fn serve_authorized(state: &ServerState, head: &Head) -> Response {
     match authorize(state, head).await {
         Ok(()) => serve(state, head).await,
@@ -80,6 +80,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
         let releases = std::sync::Arc::clone(&state.seat_releases);
         let context = std::sync::Arc::clone(&state.context);
         let view = view.clone();
+        // This iterates over the whole state, which would block a request thread for too long.
         let walked = tokio::task::spawn_blocking(move || {
             let state = view.state;
             licenses(&mut text, &state);
@@ -87,9 +88,9 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
-            // A counter that is born with its first report would hide that report from `rate`.
+            // Start every counter at zero: `rate` would miss the first report if the series only appeared with it.
             let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
-            for pool in state.pools.by_name.values().take(SERIES) {
+            for pool in state.pools.by_name.values().take(MAX_SERIES) {
                 reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
             }
             text.gauge(metrics::USAGE_BYTES, reported);
@@ -189,7 +190,7 @@ fn licenses(text: &mut Exposition, state: &State) {
     );
 }
 
-/// What drops when licenses end, and which limits are exceeded.
+/// Exports the capacity that is lost when each license expires, and the limits that are exceeded.
 fn shortfalls(text: &mut Exposition, state: &State) {
     let (coverage, mut covered, mut lost) = (Coverage::new(state), Vec::new(), Vec::new());
     for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
@@ -203,7 +204,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     }
     text.gauge(metrics::LICENSE_COVERED, covered);
     text.gauge(metrics::LICENSE_LOSS, lost);
-    let over = exceeded(state).take(SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
+    let over = exceeded(state).take(MAX_SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
     text.gauge(metrics::LIMIT_EXCESS, over);
 }
 
@@ -242,9 +243,9 @@ fn sources(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SOURCE_EXPIRY, ends);
 }
 
-/// Only the id is a label: the metrics port has no credentials, and the names of users are not public.
+/// Labels tokens by id only, because the metrics port requires no credentials and user names are not public.
 fn tokens(text: &mut Exposition, state: &State) {
-    let expiring = token_use::expiring(state).take(SERIES);
+    let expiring = token_use::expiring(state).take(MAX_SERIES);
     text.gauge(
         metrics::TOKEN_EXPIRY,
         expiring.map(|token| (vec![token.id.to_string()], value(token.expires.seconds()))),
@@ -258,13 +259,14 @@ fn backups(text: &mut Exposition, state: &State) {
 }
 
 fn volumes(text: &mut Exposition, state: &State) {
-    // a node that is cut off over midnight knows of no new day: nothing of it is used yet
-    let (today, over) = (state.calendar.today, state.now >= state.calendar.ends);
-    let used = |bytes: u64| if over { 0 } else { bytes };
-    let stacks = || state.licensing.stacks.values().take(SERIES);
+    let today = state.calendar.today;
+    // A node that is cut off at midnight does not see the new day start. It must not report yesterday's usage as today's.
+    let is_day_over = state.now >= state.calendar.ends;
+    let used = |bytes: u64| if is_day_over { 0 } else { bytes };
+    let stacks = || state.licensing.stacks.values().take(MAX_SERIES);
     text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
     text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
-    let views: Vec<PoolView<'_>> = pools::pools(state).take(SERIES).collect();
+    let views: Vec<PoolView<'_>> = pools::pools(state).take(MAX_SERIES).collect();
     let mut each = |name: &str, number: &dyn Fn(&PoolView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.pool.stack, &view.pool.name], value(number(view)))));
     };
@@ -283,7 +285,8 @@ fn volumes(text: &mut Exposition, state: &State) {
 /// Counts slaves by state. This iterates over all slaves, which takes 0.1 seconds for a million, so it must not run on
 /// a thread that handles requests.
 fn slaves(text: &mut Exposition, state: &State) {
-    let (known, orphans) = (state.slaves.len() as u64, state.placements.orphans.len() as u64);
+    let known = state.slaves.len() as u64;
+    let orphans = state.placements.orphans.len() as u64;
     let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
     let heard = state.now.minus_ms(state.settings.silent_after_ms);
     let silent = state.slaves.values().filter(|slave| slave.last_report < heard).count() as u64;
@@ -291,8 +294,8 @@ fn slaves(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SLAVES, series.map(|(state, count)| (vec![state], value(count))));
 }
 
-/// All results of checkouts. Each gets a series for each seat type from the start; otherwise an alert would miss the
-/// first occurrence.
+/// All possible results of a checkout. Each seat type starts with a zero series for each of them; otherwise an alert
+/// would miss the first occurrence.
 const CHECKOUTS: [(&str, &str); 6] = [
     ("granted", "ok"),
     ("denied", "no_seats"),
@@ -303,7 +306,7 @@ const CHECKOUTS: [(&str, &str); 6] = [
 ];
 
 fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
-    let views: Vec<TypeView<'_>> = seats::types(state).take(SERIES).collect();
+    let views: Vec<TypeView<'_>> = seats::types(state).take(MAX_SERIES).collect();
     let mut each = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.kind.name], value(number(view)))));
     };
@@ -323,7 +326,7 @@ fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
 
 fn messages(text: &mut Exposition, state: &State) {
     let mut counts: BTreeMap<Category, u64> = Category::ALL.into_iter().map(|category| (category, 0)).collect();
-    for message in messages::messages(state).take(MESSAGES) {
+    for message in messages::messages(state).take(MAX_MESSAGES) {
         *counts.entry(message.category).or_default() += 1;
     }
     let series = counts.into_iter().map(|(category, count)| (vec![category.name(), category.severity()], value(count)));

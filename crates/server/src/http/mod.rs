@@ -1,7 +1,8 @@
-//! The HTTP server: listeners, TLS, limits, request dispatch, health and metrics endpoints. The only module that uses
-//! warp.
+//! The HTTP server: listeners, TLS, limits, request dispatch, and the health and metrics endpoints.
 //!
-//! It knows neither the dialects' routes nor the licensing rules. It limits the resources that clients can use.
+//! A request passes through [`listener`] (connection limits, TLS, timeouts) and `filters` (dispatch by path), and then
+//! goes to the console or to a dialect in `quartermaster_api`. This module knows neither their routes nor the licensing
+//! rules, and it is the only one that uses warp.
 
 mod client_address;
 mod connection;
@@ -29,10 +30,10 @@ use seat_releases::SeatReleases;
 
 use crate::config::Network;
 
-/// What a listener serves.
+/// The set of endpoints that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Serves {
-    /// The dialects, the console, health checks, and metrics for users with the right to read them.
+    /// The dialects, the console, health checks, and metrics for users with the `read_metrics` permission.
     Api,
     /// Health checks and metrics without credentials, for a loopback address or a protected network.
     Metrics,
@@ -40,16 +41,14 @@ pub enum Serves {
 
 /// The state that all listeners of a node share.
 pub struct ServerState {
-    /// The context for the dialects.
+    /// The state that request handlers use.
     pub context: Arc<Context>,
     console: Console,
-    /// This node's health.
     pub health: Health,
     /// The recorded metrics; `None` if the process records none (in tests).
     pub recorder: Option<Recorder>,
-    /// Limits for clients.
     pub limits: Limits,
-    /// The connections of all addresses of the API.
+    /// Shared by all API listeners, so that `extra_listen` does not multiply the limits.
     connections: ConnectionLimiter,
     /// Proxies whose `X-Forwarded-For` header names the client.
     trusted_proxies: Vec<Network>,
@@ -60,13 +59,13 @@ pub struct ServerState {
 }
 
 impl ServerState {
-    /// The state of a node that serves requests.
+    /// Creates the state for a node without trusted proxies or a manual.
     #[must_use]
     pub fn new(context: Arc<Context>, recorder: Option<Recorder>, limits: Limits) -> Arc<ServerState> {
         ServerState::behind(Vec::new(), context, recorder, limits, Manual::default())
     }
 
-    /// The same, behind proxies whose `X-Forwarded-For` header names the client.
+    /// Creates the state for a node that runs behind `trusted_proxies`.
     #[must_use]
     pub fn behind(
         trusted_proxies: Vec<Network>,
@@ -97,7 +96,7 @@ impl ServerState {
         self.stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Whether this node is stopping.
+    /// Returns true once [`ServerState::begin_stop`] has been called.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)

@@ -7,7 +7,7 @@ use hyper::body::{Body, Frame, SizeHint};
 
 use super::connection::Running;
 
-/// A response's body.
+/// A response body that keeps its connection from counting as idle.
 pub(super) struct ResponseBody<B> {
     body: B,
     /// Dropped at the end of the body, or with it, which marks the request as finished.
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_streamed_body_runs_until_its_last_piece_and_may_break() {
+    async fn a_streamed_request_runs_until_the_stream_ends() {
         let chunks = stream::iter([Ok(Frame::data(Bytes::from_static(b"a"))), Err("cut")]);
         let (mut body, idle) = running(StreamBody::new(chunks));
         assert!(body.frame().await.is_some_and(|frame| frame.is_ok()));

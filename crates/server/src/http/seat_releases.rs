@@ -1,4 +1,5 @@
-//! How many sessions ended, as a counter that never falls. The state keeps sums by day, and drops old days.
+//! Counts ended seat sessions for Prometheus. The state keeps daily totals and drops old days, but a counter must
+//! never decrease, so each scrape adds the difference from the previous one.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -19,7 +20,7 @@ type Sums = BTreeMap<(Day, Name), [u64; CAUSES.len()]>;
 pub(super) struct SeatReleases(Mutex<Option<Sums>>);
 
 impl SeatReleases {
-    /// Adds what has ended since the last scrape. Only today and yesterday still grow.
+    /// Adds the sessions that ended since the last scrape. Only the totals of today and yesterday can still change.
     pub(super) fn record(&self, state: &State) {
         let since = state.calendar.today.back(1);
         let days = state.seats.days.iter().filter(|((day, _), _)| *day >= since);
@@ -39,7 +40,7 @@ impl SeatReleases {
             let known = last.entry(key.clone()).or_default();
             for ((cause, count), known) in CAUSES.into_iter().zip(counts).zip(known) {
                 series(&key.1, cause).increment(count.saturating_sub(*known));
-                // a scrape at the same time may have seen more
+                // A concurrent scrape may already have seen a newer state.
                 *known = count.max(*known);
             }
         }

@@ -14,18 +14,14 @@ use tokio_rustls::server::TlsStream;
 
 use super::write_batching::Socket;
 
-/// Why TLS cannot be set up.
+/// An error in the TLS certificate or key.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read or is not valid PEM.
     #[error("{file}: {what}")]
-    File {
-        file: String,
-        /// What is wrong.
-        what: String,
-    },
+    File { file: String, what: String },
     /// The certificate and the key are unsuitable or do not match.
-    #[error("certificate and key: {0}")]
+    #[error("invalid certificate or key: {0}")]
     Pair(#[from] rustls::Error),
 }
 
@@ -70,7 +66,7 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
         .collect::<Result<Vec<_>, _>>()
         .map_err(|_quotes| problem(certificate, text::INVALID_PEM.to_owned()))?;
     if chain.is_empty() {
-        return Err(problem(certificate, "there is no certificate in it".to_owned()));
+        return Err(problem(certificate, "no certificate found".to_owned()));
     }
     let secret =
         PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_quotes| problem(key, text::INVALID_PEM.to_owned()))?;

@@ -15,9 +15,9 @@ use tokio::task::coop::consume_budget;
 
 /// Maximum number of bytes of a connection that are queued. A longer response took longer to produce, so it is sent at
 /// once.
-const SHORT_BYTES: usize = 4 << 10;
-/// The number of queued connections from which it is worth waking another thread.
-const WORTH_HELP: usize = 16;
+const MAX_QUEUED_BYTES: usize = 4 << 10;
+/// Minimum number of queued connections for which waking the helper thread pays off.
+const MIN_QUEUE_FOR_HELPER: usize = 16;
 
 /// A queue of connections with unsent bytes.
 #[derive(Default)]
@@ -62,11 +62,11 @@ impl WriteBatcher {
     fn push(&self, writer: Arc<SharedWriter>) {
         let mut waiting = lock(&self.waiting);
         waiting.push_back(writer);
-        let many = waiting.len();
+        let queued = waiting.len();
         drop(waiting);
-        match many {
+        match queued {
             1 => self.any_waiting.notify_one(),
-            WORTH_HELP => self.many_waiting.notify_one(),
+            MIN_QUEUE_FOR_HELPER => self.many_waiting.notify_one(),
             _ => {}
         }
     }
@@ -78,7 +78,7 @@ struct SharedWriter(Mutex<Writer>);
 struct Writer {
     stream: OwnedWriteHalf,
     unsent: Vec<u8>,
-    /// Whether the connection is in the queue.
+    /// True if the connection is in the queue.
     queued: bool,
     /// Wakes the connection's task, which sends what the write batcher could not.
     owner: Option<Waker>,
@@ -134,7 +134,7 @@ impl AsyncRead for Socket {
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut writer = lock(&self.writer.0);
-        let short = writer.unsent.len() + bytes.len() <= SHORT_BYTES;
+        let short = writer.unsent.len() + bytes.len() <= MAX_QUEUED_BYTES;
         let Some(batcher) = self.batcher.as_ref().filter(|_| short) else {
             ready!(writer.poll_unsent(cx))?;
             return Pin::new(&mut writer.stream).poll_write(cx, bytes);
@@ -143,9 +143,9 @@ impl AsyncWrite for Socket {
         if !writer.owner.as_ref().is_some_and(|owner| owner.will_wake(cx.waker())) {
             writer.owner = Some(cx.waker().clone());
         }
-        let waited = std::mem::replace(&mut writer.queued, true);
+        let was_queued = std::mem::replace(&mut writer.queued, true);
         drop(writer);
-        if !waited {
+        if !was_queued {
             batcher.push(Arc::clone(&self.writer));
         }
         Poll::Ready(Ok(bytes.len()))
@@ -153,6 +153,7 @@ impl AsyncWrite for Socket {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut writer = lock(&self.writer.0);
+        // Queued bytes count as flushed. Sending them here would defeat batching, because hyper flushes every response.
         if writer.queued { Poll::Ready(Ok(())) } else { writer.poll_unsent(cx) }
     }
 
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn short_answers_wait_until_they_are_sent_together() {
+    async fn short_responses_are_sent_in_one_batch() {
         let batcher = Arc::new(WriteBatcher::default());
         let ((mut one, mut first), (mut two, mut second)) = (pair(&batcher).await, pair(&batcher).await);
         one.write_all(b"pool").await.expect("is taken");
@@ -200,17 +201,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_answer_leaves_at_once_and_behind_what_waits() {
+    async fn a_long_response_is_sent_immediately_after_queued_bytes() {
         let batcher = Arc::new(WriteBatcher::default());
         let (mut socket, mut client) = pair(&batcher).await;
         socket.write_all(b"head").await.expect("is taken");
-        socket.write_all(&[b'b'; SHORT_BYTES]).await.expect("is sent");
-        let read = read(&mut client, 4 + SHORT_BYTES).await;
+        socket.write_all(&[b'b'; MAX_QUEUED_BYTES]).await.expect("is sent");
+        let read = read(&mut client, 4 + MAX_QUEUED_BYTES).await;
         assert!(read.starts_with(b"headbbb") && read.ends_with(b"bbb"));
     }
 
     #[tokio::test]
-    async fn what_a_slow_reader_leaves_is_sent_by_the_connection_itself() {
+    async fn a_slow_reader_receives_all_bytes() {
         let batcher = Arc::new(WriteBatcher::default());
         let (mut socket, mut client) = pair(&batcher).await;
         let emptying = tokio::spawn(Arc::clone(&batcher).run());
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_ends_sends_what_waits() {
+    async fn shutdown_sends_queued_bytes() {
         let batcher = Arc::new(WriteBatcher::default());
         let (mut socket, mut client) = pair(&batcher).await;
         socket.write_all(b"last words").await.expect("is taken");

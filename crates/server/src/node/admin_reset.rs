@@ -1,4 +1,4 @@
-//! Resets a lost administrator: proposes the request that the operator has left in the data directory.
+//! Applies the request that `cluster reset-admin` has left in the data directory.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,13 +14,13 @@ use quartermaster_replica::identity::{AdminReset, IdentityError, NodeIdentity};
 use quartermaster_replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
 use tokio::time::{Instant, sleep};
 
-/// How long one attempt may take.
-const ATTEMPT: Duration = Duration::from_secs(30);
-/// The pause before the next attempt.
-const PAUSE: Duration = Duration::from_secs(2);
-/// For how long a member may be away until the cluster adopts new rules without it: nobody can remove it now.
-const ABSENCE: Duration = Duration::from_secs(300);
-/// What the journal names as the client.
+/// Timeout for one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Time after which the rules are upgraded without absent members, which cannot be removed without an administrator.
+const MAX_ABSENCE: Duration = Duration::from_secs(300);
+/// The client name that the journal records.
 const CLIENT: &str = "quartermaster cluster reset-admin";
 
 /// Proposes the request in `data_dir`, if there is one, until the cluster has decided it. Then removes the file.
@@ -32,16 +32,16 @@ pub(super) async fn run(replica: Replica, data_dir: PathBuf) {
     match read(&path, &data_dir.join("identity")) {
         Ok((request, id)) => propose_until_decided(&replica, &request, id).await,
         Err(error @ IdentityError::File { .. }) => {
-            tracing::error!(%error, "no administrator was reset: give the file to this node's user, and restart the node");
+            tracing::error!(%error, "cannot reset the administrator: make the file readable by this node's user, and restart the node");
             return;
         }
         Err(error) => {
             let path = path.display();
-            tracing::error!(%path, %error, "no administrator was reset: this request is not for this cluster");
+            tracing::error!(%path, %error, "cannot reset the administrator: the request is not for this cluster");
         }
     }
     if let Err(error) = std::fs::remove_file(&path) {
-        tracing::warn!(path = %path.display(), %error, "the request to reset an administrator cannot be removed");
+        tracing::warn!(path = %path.display(), %error, "cannot remove the request to reset an administrator");
     }
 }
 
@@ -53,42 +53,40 @@ fn read(path: &Path, identity: &Path) -> Result<(AdminReset, Hash), IdentityErro
 
 async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash) {
     let user = &request.admin;
-    let (mut shown, begin) = (None, Instant::now());
-    // an answer may get lost: the key tells this node's own request from one that was used before
+    let mut last_logged = None;
+    let begin = Instant::now();
+    // A response may get lost. The key distinguishes a retry by this node from the reuse of an old request.
     let key = IdempotencyKey { key: uuid::Uuid::new_v4().to_string().into(), body: id };
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
     loop {
-        match propose(replica, request, &key, begin.elapsed() > ABSENCE).await {
+        match propose(replica, request, &key, begin.elapsed() > MAX_ABSENCE).await {
             Ok(Outcome::Refused(Refusal::AdminResetUsed)) => {
-                tracing::error!(
-                    user,
-                    "this request to reset an administrator was carried out before; create a new one"
-                );
+                tracing::error!(user, "this request to reset an administrator was already used; create a new one");
                 return;
             }
             Ok(Outcome::Refused(refusal)) => {
-                tracing::error!(user, ?refusal, "no administrator was reset: the cluster refuses the request");
+                tracing::error!(user, ?refusal, "cannot reset the administrator: the cluster refused the request");
                 return;
             }
             Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {
-                tracing::warn!(user, "an administrator was reset, as the operator's request says");
+                tracing::warn!(user, "an administrator was reset at the operator's request");
                 return;
             }
-            // The same reason is logged once, however long it lasts.
-            Err(error) if shown.as_ref() != Some(&error) => {
-                tracing::warn!(user, %error, "the request to reset an administrator waits");
-                shown = Some(error);
+            // Log each reason only once.
+            Err(error) if last_logged.as_ref() != Some(&error) => {
+                tracing::warn!(user, %error, "cannot reset the administrator yet; retrying");
+                last_logged = Some(error);
             }
             Err(_same) => {}
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// Proposes the request once. Before the upgrade to the rules that know it, has the cluster adopt these first: nobody
-/// else might have the right to do so.
+/// Proposes the request once. If the active rules predate this command, upgrades them first, because there may be no
+/// administrator left who could do that.
 async fn propose(
     replica: &Replica,
     request: &AdminReset,
@@ -97,7 +95,7 @@ async fn propose(
 ) -> Result<Outcome, Unavailable> {
     let actor = Actor { user: "system".into(), credential: Credential::System };
     let origin = Origin { client: CLIENT.into(), ..Origin::default() };
-    let deadline = Instant::now() + ATTEMPT;
+    let deadline = Instant::now() + ATTEMPT_TIMEOUT;
     let current = replica.view(Consistency::Linearizable, deadline).await?.state.rules;
     if current < RULES_6 {
         let mut status = replica.status();

@@ -1,5 +1,5 @@
-//! Scheduled backups. The nodes that have a `backup_folder` take turns: each waits a little longer the later its turn is,
-//! and the first to say so in the log makes the next backup.
+//! Scheduled backups. The nodes that have a `backup_folder` take turns: each node delays its start according to its
+//! place in the rotation, and the first one that commits a `Begin` command creates the backup.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter};
@@ -24,29 +24,29 @@ use quartermaster_replica::identity::CurrentSigner;
 use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
 use tokio::time::{Instant, sleep};
 
-/// How often a node looks whether a backup is due.
-const LOOK: Duration = Duration::from_secs(5);
-/// How much longer each next node waits for its turn, in milliseconds: it must hear of the one before it.
+/// Interval between checks whether a backup is due.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Delay between the turns of two nodes, in milliseconds. It gives a node time to learn that another one has started.
 const TURN_MS: u64 = 15_000;
-/// How long after a failed backup the next one is due, in milliseconds.
+/// Delay after a failed backup, in milliseconds.
 const RETRY_MS: u64 = 300_000;
-/// How long one attempt to record something may take.
-const ATTEMPT: Duration = Duration::from_secs(30);
-/// How often the end of a backup is proposed.
-const ATTEMPTS: u32 = 20;
+/// Timeout for one read or proposal.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of attempts to record the result of a backup.
+const MAX_ATTEMPTS: u32 = 20;
 
-/// What a node needs to make backups.
+/// The task that creates scheduled backups.
 pub(super) struct Backups {
     pub(super) replica: Replica,
     pub(super) node: u64,
     pub(super) folder: PathBuf,
-    /// The CA's certificate, to check the node's own signature with.
+    /// The CA certificate, used to verify each new backup.
     pub(super) ca: PathBuf,
     pub(super) signer: CurrentSigner,
 }
 
 impl Backups {
-    /// Makes backups when they are due, until the task is aborted.
+    /// Creates backups when they are due, until the task is aborted.
     pub(super) async fn run(self) {
         if self.replica.phase().wait_for(Phase::serves).await.is_err() {
             return;
@@ -55,8 +55,8 @@ impl Backups {
         this.warn_if_missing().await;
         this.end_interrupted().await;
         loop {
-            sleep(LOOK).await;
-            let deadline = Instant::now() + ATTEMPT;
+            sleep(POLL_INTERVAL).await;
+            let deadline = Instant::now() + ATTEMPT_TIMEOUT;
             let Ok(view) = this.replica.view(Consistency::Stale, deadline).await else { continue };
             let members: Vec<u64> = this.replica.status().members.iter().map(|member| member.id).collect();
             let is_due = due(&view.state, this.node, &members).is_some_and(|due| view.state.now >= due);
@@ -67,18 +67,21 @@ impl Backups {
         }
     }
 
-    /// The folder is never created: below a share that is not mounted, it would be on the node's own disk.
+    /// Warns if the folder is missing. It is never created, because under an unmounted share it would end up on the
+    /// node's own disk.
     async fn warn_if_missing(&self) {
         let folder = self.folder.clone();
         if !tokio::task::spawn_blocking(move || folder.is_dir()).await.unwrap_or(true) {
             let folder = self.folder.display();
-            tracing::warn!(%folder, "backup_folder is no directory that this user can see: backups fail until it is");
+            tracing::warn!(%folder, "backup_folder is not a directory that this user can access; backups will fail until it is");
         }
     }
 
-    /// Ends the backup that this node was making when it went down, so that others need not wait for it.
+    /// Marks a backup that a crash of this node interrupted as failed, so that other nodes need not wait for it.
     async fn end_interrupted(&self) {
-        let Ok(view) = self.replica.view(Consistency::Linearizable, Instant::now() + ATTEMPT).await else { return };
+        let Ok(view) = self.replica.view(Consistency::Linearizable, Instant::now() + ATTEMPT_TIMEOUT).await else {
+            return;
+        };
         let running = view.state.backups.running;
         drop(view);
         if let Some((_, began)) = running.filter(|(node, _)| *node == self.node) {
@@ -86,7 +89,7 @@ impl Backups {
         }
     }
 
-    /// Whether it is this node's turn: the cluster lets one begin.
+    /// Tries to claim the next backup. Returns true if the cluster granted it to this node.
     async fn begin(&self) -> bool {
         let begin = BackupCommand::Begin { node: self.node };
         match self.propose(begin).await {
@@ -98,18 +101,20 @@ impl Backups {
     }
 
     async fn make(self: &Arc<Self>) {
-        let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT).await {
+        let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(view) => view,
             Err(error) => return self.end(Moment(0), Err(io::Error::other(error))).await,
         };
-        let (head, began, keep) = (Head::new(&view.state, self.node), view.state.now, view.state.backups.keep as usize);
-        // not held meanwhile: state that changes would have to be copied
+        let head = Head::new(&view.state, self.node);
+        let began = view.state.now;
+        let keep = view.state.backups.keep as usize;
+        // While a view is held, every part of the state that changes has to be copied.
         drop(view);
         let made = self.save(head, keep).await;
         self.end(began, made).await;
     }
 
-    /// Records what became of a backup: its last record and its size, or why it failed.
+    /// Records the result of a backup: its last record and its size, or the error.
     async fn end(&self, began: Moment, made: io::Result<(u64, u64)>) {
         let (seq, bytes, error) = match made {
             Ok((seq, bytes)) => (seq, bytes, String::new()),
@@ -119,11 +124,11 @@ impl Backups {
             }
         };
         let end = Backup { node: self.node, began, ended: began, seq, bytes, error: error.into(), scheduled: true };
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             if self.propose(BackupCommand::End(end.clone())).await.is_ok() {
                 return;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -139,7 +144,7 @@ impl Backups {
             let name = format!("{prefix}{}.backup", made.with_timezone(&Utc).format("%Y%m%dT%H%M%SZ"));
             let path = this.folder.join(name);
             clear_parts(&this.folder, &prefix)?;
-            // also beforehand: a lower `keep` must make room in a full folder
+            // Also prune beforehand, so that lowering `keep` can make room in a full folder.
             remove_old(&this.folder, &prefix, keep)?;
             let part = path.with_extension("part");
             let save = || {
@@ -162,18 +167,18 @@ impl Backups {
 
     async fn propose(&self, command: BackupCommand) -> Result<Outcome, Unavailable> {
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        let (command, deadline) = (Command::Backup(command), Instant::now() + ATTEMPT);
+        let (command, deadline) = (Command::Backup(command), Instant::now() + ATTEMPT_TIMEOUT);
         Ok(self.replica.submit(&actor, None, &command, deadline).await?.outcome)
     }
 }
 
-/// When it is this node's turn to make the next backup; `None` if none is scheduled, or one is being made.
+/// Returns the time at which this node should start the next backup, or `None` if none is scheduled or one is running.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
     if backups.every_ms == 0 || state.rules < RULES_6 || backups.running(state.now).is_some() {
         return None;
     }
-    // one of a later date is from before cluster time was set back
+    // A backup dated in the future was made before cluster time was set back, and must not delay the next one.
     let last = backups.last_scheduled.as_ref().filter(|last| last.began.max(last.ended) <= state.now);
     let Some(last) = last else { return Some(Moment(0)) };
     let due = if last.error.is_empty() {
@@ -181,27 +186,27 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     } else {
         last.ended.plus_ms(backups.every_ms.min(RETRY_MS))
     };
-    // the nodes after the last one in order, then those before it, then itself
+    // The rotation continues after the node that made the last backup. That node itself comes last.
     let (after, before): (Vec<u64>, Vec<u64>) = members.iter().partition(|member| **member > last.node);
     let turn = after.iter().chain(&before).position(|member| *member == node).unwrap_or(members.len());
     let is_last = if node == last.node { members.len() } else { 0 };
     Some(due.plus_ms(TURN_MS * turn.max(is_last) as u64))
 }
 
-/// Loads the backup on trial in a process of its own: the memory for another state is free again when it ends.
+/// Verifies a backup in a child process, so that the memory for a second state is freed afterwards.
 fn check(file: &Path, ca: &Path) -> io::Result<()> {
     let mut verify = Process::new(std::env::current_exe()?);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
-    // not /tmp unasked: that may be memory, or the disk of the node's data
+    // Avoid /tmp unless TMPDIR asks for it: it may be in memory, or on the same disk as the node's data.
     verify.env("TMPDIR", std::env::var_os("TMPDIR").unwrap_or_else(|| file.with_file_name("").into()));
     let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
     if done.status.success() {
         return Ok(());
     }
-    Err(io::Error::other(format!("not valid: {}", String::from_utf8_lossy(&done.stderr).trim())))
+    Err(io::Error::other(format!("backup verification failed: {}", String::from_utf8_lossy(&done.stderr).trim())))
 }
 
-/// This node's files of one cluster in the folder, with this ending.
+/// Returns the files in `folder` whose names have this prefix and ending.
 fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -213,19 +218,19 @@ fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBu
     Ok(files)
 }
 
-/// Removes what an interrupted backup, or the check of one, left.
+/// Removes the temporary files of an interrupted backup or verification.
 fn clear_parts(folder: &Path, prefix: &str) -> io::Result<()> {
     own_files(folder, prefix, ".part")?.iter().try_for_each(fs::remove_file)?;
     own_files(folder, &format!(".{prefix}"), ".check")?.iter().try_for_each(fs::remove_dir_all)
 }
 
-/// Keeps the backups with the newest records: the dates in their names may be those of a wrong clock.
+/// Keeps the `keep` backups with the newest records. The dates in their names may come from a wrong clock.
 fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
     let mut files = Vec::new();
     for path in own_files(folder, prefix, ".backup")? {
         match File::open(&path).map_err(backup::BackupError::Read).and_then(backup::head) {
             Ok(head) => files.push((head.seq, path)),
-            Err(error) => tracing::warn!(path = %path.display(), %error, "a backup cannot be read; it is left alone"),
+            Err(error) => tracing::warn!(path = %path.display(), %error, "cannot read a backup; leaving it in place"),
         }
     }
     files.sort();

@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::NodeError;
-use crate::http::waiting::answer_each;
+use crate::http::waiting::serve_each;
 
 const EMPTY: &[u8] = b"quartermaster-empty";
 /// How long a node may take to answer.
@@ -31,7 +31,7 @@ pub(crate) async fn answer_probes(
     let mut config = Arc::unwrap_or_clone(peer_server(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    Ok(answer_each(listener, async |stream| {
+    Ok(serve_each(listener, async |stream| {
         if acceptor.accept(stream).await.is_ok_and(|stream| stream.get_ref().1.alpn_protocol().is_none()) {
             called.store(true, Ordering::Relaxed);
         }

@@ -39,7 +39,7 @@ pub enum NodeError {
     /// The replica failed while the node was running. It reports the reason only as text.
     #[error("the node stays down: {0}")]
     ReplicaFailed(String),
-    #[error("a second signal ended the node at once")]
+    #[error("a second signal interrupted the shutdown")]
     Interrupted,
 }
 

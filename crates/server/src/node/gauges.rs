@@ -10,8 +10,8 @@ use quartermaster_replica::{Replica, Stats};
 use tokio::task::JoinHandle;
 
 /// Update interval; scrapes typically happen every 15 seconds.
-const EVERY: Duration = Duration::from_secs(1);
-/// The data directory's size is updated only every so many rounds, because finding it is more expensive.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Number of rounds between measurements of the data directory, which are more expensive.
 const DISK_ROUNDS: u32 = 15;
 
 /// Updates the metrics until the task is aborted.
@@ -19,7 +19,7 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
     let (mut leader, mut measuring) = (None, None);
     for round in 0_u32.. {
         if let Some(stats) = replica.stats() {
-            carry(&stats);
+            export(&stats);
         }
         let now = replica.status().leader;
         if now.is_some() && now != leader {
@@ -28,15 +28,15 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
             leader = now;
         }
         if round % DISK_ROUNDS == 0 && measuring.as_ref().is_none_or(JoinHandle::is_finished) {
-            // In another thread, and not awaited: the disk may hang, or have very many files.
+            // Runs on another thread and is not awaited, because the disk may hang or hold very many files.
             let data_dir = data_dir.clone();
             measuring = Some(tokio::task::spawn_blocking(move || disk(&data_dir)));
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 
-fn carry(stats: &Stats) {
+fn export(stats: &Stats) {
     let index = |name: &'static str, index: Option<u64>| gauge!(name).set(value(index.unwrap_or_default()));
     index(metrics::RAFT_LAST_LOG_INDEX, stats.last_log);
     index(metrics::RAFT_COMMITTED_INDEX, stats.committed);
@@ -78,7 +78,7 @@ fn database(name: &'static str, sizes: &Sizes) {
 }
 
 fn disk(data_dir: &Path) {
-    // first: the directory's own size takes a while to find
+    // Free space comes first, because measuring the directory can take a while.
     match rustix::fs::statvfs(data_dir) {
         Ok(disk) => {
             gauge!(metrics::DATA_DIR_FREE).set(value(disk.f_bavail * disk.f_frsize));
@@ -89,7 +89,7 @@ fn disk(data_dir: &Path) {
     gauge!(metrics::DATA_DIR_SIZE).set(value(size_of(data_dir)));
 }
 
-/// Total size of all files below `dir`, in bytes. Files deleted in the meantime count as 0.
+/// Returns the total size of all files below `dir`, in bytes. Files deleted in the meantime count as 0.
 fn size_of(dir: &Path) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {

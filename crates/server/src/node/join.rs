@@ -12,30 +12,30 @@ use tokio::time::Instant;
 /// Timeout of one attempt to join: the member has to write an entry and change the membership.
 const JOIN_ATTEMPT: Duration = Duration::from_secs(10);
 
-/// Why a node has not joined.
+/// An error from [`join`].
 #[derive(Debug, thiserror::Error)]
-pub enum NotJoined {
-    #[error("the cluster refuses this node: {0}")]
+pub enum JoinError {
+    #[error("the cluster rejected this node: {0}")]
     Refused(String),
     #[error("no member accepted this node: {0}")]
-    NoAnswer(String),
+    Unavailable(String),
 }
 
 /// Adds the node of `ticket`, which peers reach at `address`, to the cluster. Tries the ticket's members in turn until
 /// one reaches the leader. The node can use its ticket again, for example after an interrupted attempt.
 ///
 /// # Errors
-/// If no member accepts the node before `deadline`, or the cluster refuses it.
+/// If no member accepts the node before `deadline`, or the cluster rejects it.
 pub async fn join(
     ticket: &Ticket,
     address: &NodeAddress,
     plain_peers: bool,
     deadline: Instant,
-) -> Result<(), NotJoined> {
+) -> Result<(), JoinError> {
     let security = if plain_peers {
         Security::PlainLoopback
     } else {
-        let bad = |error: quartermaster_replica::identity::IdentityError| NotJoined::Refused(error.to_string());
+        let bad = |error: quartermaster_replica::identity::IdentityError| JoinError::Refused(error.to_string());
         Security::Tls {
             server: peer_server(&ticket.identity).map_err(bad)?.into(),
             client: peer_client(&ticket.identity).map_err(bad)?.into(),
@@ -45,7 +45,7 @@ pub async fn join(
     let peers = Peers::new(Local { node: ticket.node, cluster: ticket.cluster.clone(), security });
     let member =
         Member { name: address.name.to_string(), peer: address.peer.to_string(), api: address.api.to_string() };
-    let mut why = "the ticket names no member".to_owned();
+    let mut why = "the ticket lists no members".to_owned();
     while Instant::now() < deadline {
         for known in ticket.members.iter().filter(|known| known.id != ticket.node) {
             let call =
@@ -54,14 +54,14 @@ pub async fn join(
             why = match peers.join(known.id, &known.peer, call, attempt).await {
                 Ok(PeerReply::Joined { .. }) => return Ok(()),
                 Ok(PeerReply::Refused(why)) => {
-                    return Err(NotJoined::Refused(why));
+                    return Err(JoinError::Refused(why));
                 }
-                Ok(PeerReply::NotLeader { .. }) => format!("{} could not ask the leader", known.peer),
-                Ok(other) => format!("{} answered {other:?}", known.peer),
+                Ok(PeerReply::NotLeader { .. }) => format!("{} cannot reach the leader", known.peer),
+                Ok(other) => format!("unexpected response from {}: {other:?}", known.peer),
                 Err(error) => format!("{}: {error}", known.peer),
             };
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    Err(NotJoined::NoAnswer(why))
+    Err(JoinError::Unavailable(why))
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use ::metrics::histogram;
 use certificates::Certificates;
 pub use error::NodeError;
-pub use join::{NotJoined, join};
+pub use join::{JoinError, join};
 pub use logging::start as start_logging;
 pub use peers_left::answering;
 use quartermaster_api::api::offload::Offload;
@@ -57,9 +57,9 @@ pub(crate) const LOCK_FILE: &str = "lock";
 /// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
 const FEW_CORES: usize = 2;
 /// Maximum number of threads that handle requests on more cores; one core is left to the replica's thread.
-const REQUEST_THREADS: usize = 8;
+const MAX_REQUEST_THREADS: usize = 8;
 /// How often recorded samples are moved to their buckets, so that memory does not grow between scrapes.
-const METRICS_UPKEEP: Duration = Duration::from_secs(5);
+const METRICS_DRAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Creates the databases of a new node. `first` creates a new cluster; it is `None` for a node that joins one.
 ///
@@ -106,7 +106,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::Io)?;
     let promotes_itself = form.is_some();
     if let Some(form) = form {
-        let Some(formed) = runtime.block_on(signals.unless_stopped(answering_probes(config, form))) else {
+        let Some(formed) = runtime.block_on(signals.unless_stopped(with_probes(config, form))) else {
             // does not wait for a name server
             runtime.shutdown_background();
             return Ok(());
@@ -120,7 +120,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
 }
 
 /// Waits for `form`, and tells probes meanwhile that the node is alive.
-async fn answering_probes<E: From<NodeError>>(
+async fn with_probes<E: From<NodeError>>(
     config: &NodeConfig,
     form: impl Future<Output = Result<(), E>>,
 ) -> Result<(), E> {
@@ -141,7 +141,7 @@ pub(crate) fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener,
 fn request_threads() -> usize {
     match std::thread::available_parallelism().map_or(1, usize::from) {
         ..=FEW_CORES => 0,
-        cores => (cores - 1).min(REQUEST_THREADS),
+        cores => (cores - 1).min(MAX_REQUEST_THREADS),
     }
 }
 
@@ -168,19 +168,19 @@ async fn serve(
     mut signals: signals::Signals,
     promotes_itself: bool,
 ) -> Result<(), NodeError> {
-    let together = readers == Readers::SameThread;
+    let shares_thread = readers == Readers::SameThread;
     let recorder = Recorder::install().map_err(|error| NodeError::Telemetry(error.into()))?;
     let file = NodeFile::read(&config.data_dir)?;
     known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::data)?;
     let certificates = Arc::new(Certificates::load(config, file.node)?);
     let peers = bind(config.peer_listen)?;
     let cluster = Cluster::start(options(config, &file, &certificates, readers), peers)?;
-    let api_runtime = if together { cluster.runtime().clone() } else { Handle::current() };
+    let api_runtime = if shares_thread { cluster.runtime().clone() } else { Handle::current() };
     let replica = Replica::Cluster(cluster);
     let phase = replica.phase();
 
     let mut context = Context::new(replica.clone(), api::Limits::default());
-    context.offload = together.then(|| Offload::new(Handle::current()));
+    context.offload = shares_thread.then(|| Offload::new(Handle::current()));
     context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
     let state = ServerState::behind(
@@ -204,7 +204,7 @@ async fn serve(
     notify_ready();
     let upkeep = tokio::spawn(async move {
         loop {
-            tokio::time::sleep(METRICS_UPKEEP).await;
+            tokio::time::sleep(METRICS_DRAIN_INTERVAL).await;
             recorder.upkeep();
         }
     });
@@ -224,6 +224,7 @@ async fn serve(
     let warnings = tokio::spawn(async move { tokio::join!(Arc::clone(&warned).watch(), warned.warn_daily()) });
     let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
 
+    // Fail readiness checks first, so that load balancers can move traffic away during `shutdown_delay`.
     state.begin_stop();
     tokio::select! {
         () = shut_down(config, listeners, &context) => {}

@@ -1,31 +1,32 @@
-//! The limit of open files: a node whose databases cannot open one more file ends, so connections must leave them enough.
+//! Manages the limit on open files. A node fails if its databases cannot open a file, so client connections must not
+//! use up all descriptors.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// As many as are ever asked for, where the system sets no limit.
-const MOST: u64 = 1 << 20;
-/// What is kept for the two databases (256 files each), a third one that a snapshot brings, the other nodes, and the
-/// node's own files.
+/// Maximum limit to request, even if the system allows more.
+const MAX_OPEN_FILES: u64 = 1 << 20;
+/// Descriptors reserved for the two databases (256 each), a third one while a snapshot is received, connections to
+/// peers, and the node's own files.
 const RESERVED: u64 = 896;
-/// Connections that are accepted however low the limit is.
-const LEAST_CONNECTIONS: usize = 64;
+/// Minimum number of connections, however low the limit is.
+const MIN_CONNECTIONS: usize = 64;
 
-/// Raises the soft limit, often 1,024, to the hard one. Gives the limit that holds now.
+/// Raises the soft limit, often 1,024, to the hard limit. Returns the resulting limit.
 pub(super) fn raise_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    let wanted = limit.maximum.unwrap_or(MOST).min(MOST);
+    let wanted = limit.maximum.unwrap_or(MAX_OPEN_FILES).min(MAX_OPEN_FILES);
     if limit.current.is_some_and(|current| current < wanted)
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum })
     {
-        tracing::warn!(%error, "the limit of open files could not be raised");
+        tracing::warn!(%error, "cannot raise the limit on open files");
     }
-    getrlimit(Resource::Nofile).current.unwrap_or(MOST)
+    getrlimit(Resource::Nofile).current.unwrap_or(MAX_OPEN_FILES)
 }
 
-/// How many connections fit beside the node's own files: at most as many as are configured.
+/// Returns the configured connection limit, lowered if necessary to leave the reserved descriptors free.
 pub(super) fn connections(configured: usize, files: u64) -> usize {
     let room = usize::try_from(files.saturating_sub(RESERVED)).unwrap_or(usize::MAX);
-    configured.min(room.max(LEAST_CONNECTIONS))
+    configured.min(room.max(MIN_CONNECTIONS))
 }
 
 #[cfg(test)]
@@ -33,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_leave_the_databases_their_files() {
+    fn connection_limit_leaves_descriptors_for_the_databases() {
         assert_eq!(connections(4_096, 1 << 19), 4_096);
         assert_eq!(connections(4_096, 1_024), 128);
         assert_eq!(connections(4_096, 256), 64);

@@ -1,4 +1,4 @@
-//! Finds out which members of a cluster still answer, before one node goes on without them.
+//! Finds the members of a cluster that are still running, before a node continues without them.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use quartermaster_replica::types::Member;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a member may take to accept a connection.
+/// Timeout for connecting to a member.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the lookup of its name may take. A slow name server must not make a running member look gone.
+/// Timeout for resolving a member's name. It is long, so that a slow name server does not hide a running member.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The members at whose peer address something accepts connections.
+/// Returns the members whose peer address accepts connections.
 pub async fn answering(members: impl IntoIterator<Item = Member>) -> Vec<Member> {
     let asked = members.into_iter().map(|member| async move {
         let addresses = resolver().resolve_address(&member.peer, LOOKUP_TIMEOUT).await.ok()?;

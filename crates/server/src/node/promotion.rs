@@ -1,4 +1,5 @@
-//! The last steps of forming a cluster: its founder lets the others in, and a node that has caught up makes itself a voter.
+//! The last steps of forming a cluster: the first node creates tickets for the others, and each node promotes itself
+//! to a voter once it has caught up.
 
 use std::time::Duration;
 
@@ -14,42 +15,42 @@ use tokio::time::{Instant, sleep};
 
 use crate::config::NodeFile;
 
-/// How long one attempt may take.
-const ATTEMPT: Duration = Duration::from_secs(10);
-/// The pause before the next attempt.
-const PAUSE: Duration = Duration::from_millis(500);
+/// Timeout for one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Tries until this node is no learner.
+/// Retries until this node is a voter.
 pub(super) async fn run(replica: Replica, file: NodeFile, prepared: Option<Prepared>) {
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
     while let Err(error) = promote(&replica, &file, prepared.as_ref()).await {
-        tracing::debug!(%error, "this node does not know yet that it votes");
-        sleep(PAUSE).await;
+        tracing::debug!(%error, "this node is not confirmed as a voter yet");
+        sleep(RETRY_DELAY).await;
     }
 }
 
 async fn promote(replica: &Replica, file: &NodeFile, prepared: Option<&Prepared>) -> Result<(), Unavailable> {
-    let deadline = Instant::now() + ATTEMPT;
+    let deadline = Instant::now() + ATTEMPT_TIMEOUT;
     if let Some(founder) = prepared.filter(|prepared| prepared.founding.is_some()) {
         invite(replica, founder, deadline).await?;
     }
-    // After this, the list of members is up to date.
+    // A linearizable read ensures that the list of members is up to date.
     replica.view(Consistency::Linearizable, deadline).await?;
     for member in replica.status().members {
-        // A join that was interrupted has left a learner without a disk.
+        // An interrupted join leaves a learner with this node's address and an older id.
         if member.role == MemberRole::Learner && member.id < file.node && member.member.peer == file.peer {
             replica.remove(member.id, deadline).await?;
         }
     }
     replica.promote(file.node, deadline).await?;
-    tracing::info!("this node votes");
+    tracing::info!("this node is a voter");
     Ok(())
 }
 
-/// Creates the tickets for the ids that were prepared. All have one secret, so one too many does no harm: a ticket admits
-/// only the node whose certificate has its id.
+/// Creates the tickets for the prepared node ids. They share one secret, and a surplus ticket is harmless, because a
+/// ticket admits only the node whose certificate has its id.
 async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Result<(), Unavailable> {
     let hash = sha256(&[founder.ticket.secret.reveal().as_bytes()]);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms: MAX_TICKET_MS }));
@@ -57,7 +58,7 @@ async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Res
     let next = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
     for _ in founder.others().filter(|other| other.id >= next) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
-            // until the new cluster has adopted the newest rules
+            // This happens until the new cluster has adopted the newest rules.
             return Err(Unavailable::NotServing(format!("no ticket yet: {refusal:?}")));
         }
     }

@@ -1,10 +1,10 @@
-//! The operating system's signals to a node.
+//! Handles the signals that stop a node or reload its certificates.
 
 use std::io;
 
 use tokio::signal::unix::{self, SignalKind};
 
-/// What a signal requests.
+/// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Signal {
     /// SIGTERM or SIGINT: shut down gracefully.
@@ -39,7 +39,7 @@ impl Signals {
         }
     }
 
-    /// The result of `work`, or `None` if a stop signal comes first.
+    /// Returns the result of `work`, or `None` if a stop signal arrives first.
     pub(super) async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             done = work => Some(done),

@@ -1,4 +1,4 @@
-//! What systemd is told: that the service has started, and the level of each log line.
+//! Integration with systemd: the readiness notification and the priority of log lines.
 
 use std::io::{self, IsTerminal as _, Write};
 
@@ -7,14 +7,14 @@ use sd_notify::NotifyState;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Ends `systemctl start`. Without systemd, it does nothing.
+/// Tells systemd that the service has started, which lets `systemctl start` return. Does nothing without systemd.
 pub fn notify_ready() {
     if let Err(error) = sd_notify::notify(false, &[NotifyState::Ready]) {
         tracing::warn!(%error, "cannot tell systemd that the service has started");
     }
 }
 
-/// Standard error. If that is the journal, each line begins with its priority, as in sd-daemon(3).
+/// A writer for standard error. If that is systemd's journal, each line starts with its priority, as in sd-daemon(3).
 pub(super) struct Stderr {
     is_journal: bool,
 }
@@ -22,7 +22,7 @@ pub(super) struct Stderr {
 pub(super) struct Line(&'static str);
 
 impl Stderr {
-    /// Children inherit the variable, so it counts only if it names this very stream.
+    /// Detects the journal. Child processes inherit `JOURNAL_STREAM`, so it must match this process's actual stream.
     pub(super) fn new() -> Stderr {
         let stream = rustix::fs::fstat(io::stderr()).map(|about| format!("{}:{}", about.st_dev, about.st_ino));
         Stderr { is_journal: stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream)) }
@@ -47,7 +47,7 @@ impl MakeWriter<'_> for Stderr {
     }
 }
 
-/// Escapes control characters, which may come with the names of files and users. The formatter's colors stay.
+/// Escapes control characters, which file and user names may contain, but keeps the formatter's color codes.
 fn escaped(line: &str, has_colors: bool) -> String {
     let is_color = |chunk: &str| {
         let code =

@@ -6,10 +6,10 @@ use std::time::Duration;
 use quartermaster_api::api::Context;
 use tokio::time::Instant;
 
-/// The interval. If no token was used for the first time in an hour, nothing is written.
+/// Interval between records. A token's use is written at most once an hour, so most intervals write nothing.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// How long a node that stops waits for its last record.
-const LAST_WAIT: Duration = Duration::from_millis(500);
+/// Timeout for the final record when the node stops.
+const FINAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs until the task is aborted.
 pub(super) async fn run(context: Arc<Context>) {
@@ -21,11 +21,11 @@ pub(super) async fn run(context: Arc<Context>) {
 
 /// Records the uses since the last interval.
 pub(super) async fn finish(context: &Context) {
-    record(context, LAST_WAIT).await;
+    record(context, FINAL_TIMEOUT).await;
 }
 
 async fn record(context: &Context, wait: Duration) {
     if let Err(error) = context.access.record_token_use(Instant::now() + wait).await {
-        tracing::debug!(%error, "the use of tokens is not recorded yet");
+        tracing::debug!(%error, "cannot record token use yet");
     }
 }

@@ -1,8 +1,8 @@
-//! `serve --prepared`: an empty data directory becomes the node that its file describes.
+//! `serve --prepared`: sets up an empty data directory from the node's prepared file.
 //!
-//! The first node founds the cluster once all others have said that they are empty; they then join with tickets, each of
-//! which admits one disk. A node that cannot go on waits, and begins again when its file changes. As with `--form`, it may
-//! be killed at any step.
+//! The first node creates the cluster once all others have reported that they are empty. They then join with tickets,
+//! each of which admits one disk. A node that cannot proceed waits, and starts over when its file changes. As with
+//! `--form`, a node may be killed at any step.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,16 +17,17 @@ use super::dirs::{self, mark, remove};
 use super::form::{FORMING, leftovers};
 use super::{SetupError, write_joined, write_node};
 use crate::config::{NodeConfig, NodeFile};
-use crate::node::{self, NotJoined, empty};
+use crate::node::{self, JoinError, empty};
 
-/// The pause before the next attempt, and between two looks at the file.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How long an attempt to join takes at most.
-const JOIN: Duration = Duration::from_secs(5);
-/// How long the first node listens before it founds a cluster. Members of a living one would call it in this time.
+/// Delay between attempts, and between checks for a changed file.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Timeout for one attempt to join.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time that the first node listens before it creates a cluster. Members of an existing cluster would connect to it
+/// within this time.
 const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
-/// Serves the node of the data directory, which is made first if it is empty.
+/// Runs the node, after setting up its data directory from `file` if the directory is empty.
 pub fn serve(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     dirs::create(&config.data_dir)?;
     node::run_forming(config, Some(fill(config, file)))
@@ -37,14 +38,16 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     while !dir.join(NodeFile::NAME).exists() {
         if config.plain_peers {
             return Err(SetupError::invalid(
-                "prepared nodes know each other by their certificates: leave out --plain-peers",
+                "--prepared cannot be used with --plain-peers: prepared nodes identify each other by their certificates",
             ));
         }
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
         quartermaster_replica::durable::sync_foreign(file);
-        let (prepared, called) = (Prepared::read(file)?, AtomicBool::new(false));
-        // A port that is taken or forbidden shows now, and not when the others have come.
-        let (peers, _api) = (node::bind_async(config.peer_listen)?, node::bind_async(config.listen)?.local_addr());
+        let prepared = Prepared::read(file)?;
+        let called = AtomicBool::new(false);
+        let peers = node::bind_async(config.peer_listen)?;
+        // Report an unusable API port now, not only after the other nodes have started.
+        drop(node::bind_async(config.listen)?);
         node::notify_ready();
         tokio::select! {
             done = become_member(dir, &prepared, &called) => done?,
@@ -57,30 +60,31 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
 
 async fn replaced(file: &Path, old: &Prepared) {
     while !Prepared::read(file).is_ok_and(|new| new != *old) {
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> Result<(), SetupError> {
     let TicketMember { name, peer, api, .. } = prepared.own();
     let address = NodeAddress { name: name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
-    let (started, mut shown) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut last_logged = String::new();
     loop {
         let attempt = match &prepared.founding {
-            Some(founding) => may_found(prepared, founding, called, started).await,
+            Some(founding) => check_may_create(prepared, founding, called, started).await,
             None if prepared.ticket.secret.reveal().is_empty() => {
-                Err(NotJoined::Refused("it has joined before".to_owned()))
+                Err(JoinError::Refused("the file is for a node that has already joined".to_owned()))
             }
             None => join(prepared, &address).await,
         };
         match attempt {
             Ok(()) => break,
-            Err(NotJoined::NoAnswer(why)) if why == shown => {}
-            Err(NotJoined::NoAnswer(why)) => {
-                tracing::info!(why, "this node waits to form the cluster");
-                shown = why;
+            Err(JoinError::Unavailable(why)) if why == last_logged => {}
+            Err(JoinError::Unavailable(why)) => {
+                tracing::info!(why, "waiting to form the cluster");
+                last_logged = why;
             }
-            Err(NotJoined::Refused(why)) => {
+            Err(JoinError::Refused(why)) => {
                 let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
                 tracing::error!(
                     why,
@@ -90,19 +94,21 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
                 std::future::pending::<()>().await;
             }
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     mark(&dir.join(FORMING))?;
     match &prepared.founding {
-        Some(founding) => found(dir, prepared, founding, address),
+        Some(founding) => create_cluster(dir, prepared, founding, address),
         None => write_joined(dir, &prepared.ticket, &address)
             .map(|file| tracing::info!(file.node, "this node has joined the cluster")),
     }
 }
 
-/// Calls only nodes that have data: an empty first node would take the call for a sign of a living cluster.
-async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), NotJoined> {
-    let (mut ticket, mut why) = (Ticket { members: Vec::new(), ..prepared.ticket.clone() }, Vec::new());
+/// Joins through the nodes that have data. An empty first node would mistake the request for a sign of an existing
+/// cluster, and never create one.
+async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinError> {
+    let mut ticket = Ticket { members: Vec::new(), ..prepared.ticket.clone() };
+    let mut why = Vec::new();
     for other in prepared.others() {
         match empty::is_empty(&ticket.identity, other).await {
             Ok(false) => ticket.members.push(other.clone()),
@@ -111,43 +117,52 @@ async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), NotJoine
         }
     }
     if ticket.members.is_empty() {
-        return Err(NotJoined::NoAnswer(why.join("; ")));
+        return Err(JoinError::Unavailable(why.join("; ")));
     }
-    node::join(&ticket, address, false, Instant::now() + JOIN).await
+    node::join(&ticket, address, false, Instant::now() + JOIN_TIMEOUT).await
 }
 
-/// Silence means waiting: a node that is down may have the cluster's data.
-async fn may_found(
+/// Checks that it is safe to create the cluster. An unreachable node means waiting, because it may hold the data of an
+/// existing cluster.
+async fn check_may_create(
     prepared: &Prepared,
     founding: &Founding,
     called: &AtomicBool,
     started: Instant,
-) -> Result<(), NotJoined> {
+) -> Result<(), JoinError> {
     if wall_clock().timestamp() > founding.until {
-        return Err(NotJoined::Refused(
-            "its file is over a week old; if no cluster was founded, prepare a new one".to_owned(),
+        return Err(JoinError::Refused(
+            "the prepared file is over a week old; if the cluster was never created, prepare it again".to_owned(),
         ));
     }
     for other in prepared.others() {
         match empty::is_empty(&prepared.ticket.identity, other).await {
             Ok(true) => {}
-            Ok(false) => return Err(NotJoined::Refused(format!("{} has the cluster's data", other.name))),
+            Ok(false) => return Err(JoinError::Refused(format!("{} has the cluster's data", other.name))),
             Err(error) => {
-                return Err(NotJoined::NoAnswer(format!("{} has not said that it is empty: {error}", other.peer)));
+                return Err(JoinError::Unavailable(format!(
+                    "{} has not confirmed that it is empty: {error}",
+                    other.peer
+                )));
             }
         }
     }
-    // Also when the file names no other node: the cluster may have grown since the file was written.
+    // Wait even if the file lists no other node, because the cluster may have grown since the file was written.
     if started.elapsed() < LISTEN_FIRST {
-        return Err(NotJoined::NoAnswer("it listens for a living cluster".to_owned()));
+        return Err(JoinError::Unavailable("listening for members of an existing cluster".to_owned()));
     }
     if called.load(Ordering::Relaxed) {
-        return Err(NotJoined::Refused("a member of the cluster has called it".to_owned()));
+        return Err(JoinError::Refused("a member of an existing cluster has contacted this node".to_owned()));
     }
     Ok(())
 }
 
-fn found(dir: &Path, prepared: &Prepared, founding: &Founding, address: NodeAddress) -> Result<(), SetupError> {
+fn create_cluster(
+    dir: &Path,
+    prepared: &Prepared,
+    founding: &Founding,
+    address: NodeAddress,
+) -> Result<(), SetupError> {
     let Ticket { cluster, identity, .. } = &prepared.ticket;
     let first = InitCluster {
         cluster_id: cluster.as_str().into(),
@@ -159,6 +174,6 @@ fn found(dir: &Path, prepared: &Prepared, founding: &Founding, address: NodeAddr
     };
     node::create(dir, Some(&first))?;
     let file = write_node(dir, identity, cluster, prepared.own().id, &first.node)?;
-    tracing::info!(cluster = file.cluster, "this node has founded the cluster");
+    tracing::info!(cluster = file.cluster, "this node has created the cluster");
     Ok(())
 }

@@ -1,7 +1,7 @@
-//! Lets `cluster init`, `cluster join` and `cluster restore` be repeated after a crash or a power cut.
+//! Makes `cluster init`, `cluster join` and `cluster restore` safe to repeat after a crash or a power failure.
 //!
-//! While one of them fills a data directory, a marker file lies in it. `node.toml` is written last. So a directory with a
-//! marker and without that file has never served, and the next attempt empties it.
+//! A marker file exists while one of them fills a data directory, and `node.toml` is written last. A directory with a
+//! marker but without `node.toml` has therefore never served, and the next attempt empties it.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,8 @@ impl EmptyDir {
         EmptyDir::create_with_undo(dir, |_note| Ok(()))
     }
 
-    /// Like [`EmptyDir::create`]. `undo` gets the note of an interrupted attempt, to remove what that wrote elsewhere.
+    /// Like [`EmptyDir::create`], but passes the note of an interrupted attempt to `undo`, which removes the files that
+    /// the attempt wrote elsewhere.
     pub fn create_with_undo(
         dir: &Path,
         undo: impl FnOnce(&str) -> Result<(), SetupError>,
@@ -33,7 +34,7 @@ impl EmptyDir {
         let lock = File::open(dir).and_then(dirs::lock).map_err(SetupError::file("write", dir))?;
         if dir.join(NodeFile::NAME).exists() {
             return Err(SetupError::invalid(format!("{} is not empty: it is a node's data directory", dir.display()))
-                .hint("start that node with quartermaster serve, or name a new directory"));
+                .hint("start that node with `quartermaster serve`, or choose a new directory"));
         }
         if let Some(marker) = markers(dir).next() {
             undo(&quartermaster_types::text::read(&marker).unwrap_or_default())?;
@@ -45,7 +46,8 @@ impl EmptyDir {
         Ok(EmptyDir { dir: dir.to_owned(), _lock: lock })
     }
 
-    /// Runs `write`, which must write `node.toml` last. `marker` is one of [`NodeFile::BEGUN`], and holds `note` meanwhile.
+    /// Runs `write`, which must write `node.toml` last. Meanwhile, `note` is kept in `marker`, one of
+    /// [`NodeFile::BEGUN`].
     pub fn fill<T, E: From<SetupError>>(
         self,
         marker: &str,
@@ -60,8 +62,8 @@ impl EmptyDir {
     }
 }
 
-/// Removes a marker that has outlived its command, before the node serves. Otherwise the loss of `node.toml` would make
-/// the node's data look like the remains of an attempt.
+/// Removes a marker that a command left behind after it wrote `node.toml`. Call this before the node serves: if
+/// `node.toml` were lost later, the marker would make real data look like the remains of an attempt.
 pub fn remove_stale_marker(dir: &Path) -> Result<(), SetupError> {
     markers(dir).filter(|_| dir.join(NodeFile::NAME).exists()).try_for_each(|marker| remove(&marker))
 }

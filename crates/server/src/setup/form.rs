@@ -1,8 +1,8 @@
-//! `serve --form`: nodes that are started alike become one cluster.
+//! `serve --form`: nodes that are started with the same flags form a cluster through a shared directory.
 //!
-//! A node may be killed at any step. While its data directory has the file `forming`, it has never served. Without
-//! `node.toml`, which is written last, the next start empties the directory and begins again. With it, the next start
-//! does the remaining steps.
+//! A node may be killed at any step. As long as its data directory contains the file `forming`, the node has never
+//! served. If `node.toml`, which is written last, is missing, the next start empties the directory and starts over.
+//! Otherwise it completes the remaining steps.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -27,27 +27,27 @@ use crate::node::{self, Member};
 
 /// Marks a data directory that is being filled.
 pub(super) const FORMING: &str = "forming";
-/// What a data directory may have and still be empty.
-const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, dirs::LOST_AND_FOUND];
-/// The pause before the next attempt.
-const PAUSE: Duration = Duration::from_millis(250);
-/// How long a node tries to join with one ticket.
-const JOIN: Duration = Duration::from_secs(20);
-/// How long a ticket is valid: short, so that those of failed attempts do not add up to the cluster's limit.
+/// Entries that do not count when deciding whether a data directory is empty.
+const IGNORED_FILES: [&str; 3] = [FORMING, node::LOCK_FILE, dirs::LOST_AND_FOUND];
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Timeout for joining with one ticket.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// Lifetime of a ticket. It is short, so that the tickets of failed attempts do not reach the cluster's limit.
 const TICKET_TTL: Duration = Duration::from_secs(60);
 
-/// The flags.
+/// The flags of `serve --form`.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Forming a cluster")]
 pub struct Form {
-    /// If the data directory is empty, form a cluster with the nodes of --expect. All share this directory, which gets
-    /// the CA's key and the password of `admin`
+    /// If the data directory is empty, form a cluster with the nodes in --expect. All nodes must share DIR, which will
+    /// hold the CA's key and the password of `admin`
     #[arg(long, value_name = "DIR", requires_all = ["node_name", "expect"])]
     form: Option<PathBuf>,
     /// This node's name in --expect
     #[arg(long, value_name = "HOST", requires = "form")]
     node_name: Option<String>,
-    /// The host names of all nodes, in the same order everywhere; all listen on the same ports
+    /// Host names of all nodes, in the same order on each node; all nodes must use the same ports
     #[arg(long, value_name = "HOST,…", value_delimiter = ',', requires = "form")]
     expect: Vec<String>,
     /// The new cluster's name
@@ -63,13 +63,13 @@ impl Form {
         self.form.is_some()
     }
 
-    /// Checks the flags, and creates both directories. `None` without `--form`.
+    /// Validates the flags and creates both directories. Returns `None` if `--form` is not given.
     pub fn plan(self, config: &NodeConfig) -> Result<Option<Plan>, SetupError> {
         let (Some(dir), Some(name)) = (self.form, self.node_name) else { return Ok(None) };
         let mut others = members(&self.expect, config)?;
-        let place = others.iter().position(|member| member.name == name);
-        let place = place.ok_or_else(|| SetupError::invalid(format!("--node-name {name} is not in --expect")))?;
-        let own = others.remove(place);
+        let position = others.iter().position(|member| member.name == name);
+        let position = position.ok_or_else(|| SetupError::invalid(format!("--node-name {name} is not in --expect")))?;
+        let own = others.remove(position);
         check_name("--cluster-name", &self.cluster_name)?;
         let setup = SharedDir(dir);
         let own = NewCluster {
@@ -83,14 +83,14 @@ impl Form {
         };
         own.check()?;
         if dirs::create(&setup.0)?.starts_with(dirs::create(&own.data_dir)?) {
-            return Err(SetupError::invalid("--form names a directory that all nodes share, outside of --data-dir"));
+            return Err(SetupError::invalid("the shared directory given to --form must be outside of --data-dir"));
         }
         let own_chain = config.tls.as_ref().map(|(chain, _)| dirs::read_text(chain)).transpose()?;
-        Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, own_chain }))
+        Ok(Some(Plan { setup, own, others, position, plain_peers: config.plain_peers, own_chain }))
     }
 }
 
-/// The addresses of the nodes with these names.
+/// Returns the addresses of the nodes with these names.
 fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, SetupError> {
     let scheme = if config.plain_http { "http" } else { "https" };
     let mut members: Vec<Member> = Vec::new();
@@ -98,21 +98,22 @@ fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, SetupEr
         let api = format!("{scheme}://{name}:{}", config.listen.port());
         let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
         if !is_plain || !is_name(name) || !host_of(&api).is_ok_and(|host| host.eq_ignore_ascii_case(name)) {
-            return Err(SetupError::invalid(format!("--expect: `{name}` is no host name or IPv4 address"))
-                .hint("write for example n1,n2,n3, without ports"));
+            return Err(SetupError::invalid(format!("invalid --expect: `{name}` is not a host name or IPv4 address"))
+                .hint("list the hosts without ports, such as n1,n2,n3"));
         }
         if members.iter().any(|member| member.name.eq_ignore_ascii_case(name)) {
-            return Err(SetupError::invalid(format!("--expect names {name} twice")));
+            return Err(SetupError::invalid(format!("--expect lists {name} twice")));
         }
         members.push(Member { name: name.to_owned(), peer: format!("{name}:{}", config.peer_listen.port()), api });
     }
     Ok(members)
 }
 
-/// What an interrupted attempt has left in a data directory without a node. Anything else in it is refused.
+/// Returns the files that an interrupted attempt left in a data directory. Fails if it has files but no such attempt
+/// was made, because the caller deletes them.
 pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, SetupError> {
     let mut left = entries(data_dir)?;
-    left.retain(|path| !NO_DATA.iter().any(|name| path.ends_with(name)));
+    left.retain(|path| !IGNORED_FILES.iter().any(|name| path.ends_with(name)));
     if !left.is_empty() && !data_dir.join(FORMING).exists() {
         return Err(SetupError::invalid(format!(
             "{} is neither empty nor a node's data directory",
@@ -122,9 +123,9 @@ pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, SetupError> {
     Ok(left)
 }
 
-/// Why an attempt has ended early.
+/// The reason an attempt ended early.
 enum Halt {
-    /// The next one may succeed.
+    /// The next attempt may succeed.
     Wait(String),
     /// The operator has to act.
     Fail(SetupError),
@@ -139,11 +140,11 @@ impl From<SetupError> for Halt {
 /// One node's part in forming a cluster.
 pub struct Plan {
     setup: SharedDir,
-    /// This node, and the cluster that it would found.
+    /// This node, and the cluster that it creates if it is the first.
     own: NewCluster,
     others: Vec<Member>,
-    /// How many of the others come before this node.
-    place: usize,
+    /// This node's index in `--expect`.
+    position: usize,
     plain_peers: bool,
     /// The content of `--tls-cert`.
     own_chain: Option<String>,
@@ -155,21 +156,21 @@ impl Plan {
         node::run_forming(config, Some(self.form()))
     }
 
-    /// Fills the data directory if it is empty. Waits for the other nodes as long as it takes.
+    /// Fills the data directory if it is empty. Waits for the other nodes indefinitely.
     async fn form(self) -> Result<(), SetupError> {
-        let mut shown = String::new();
+        let mut last_logged = String::new();
         loop {
             match self.attempt().await {
                 Ok(()) => return Ok(()),
                 Err(Halt::Fail(error)) => return Err(error),
-                Err(Halt::Wait(why)) if why != shown => {
-                    tracing::info!(why, "this node waits to form the cluster");
+                Err(Halt::Wait(why)) if why != last_logged => {
+                    tracing::info!(why, "waiting to form the cluster");
                     node::notify_ready();
-                    shown = why;
+                    last_logged = why;
                 }
                 Err(Halt::Wait(_same)) => {}
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -178,14 +179,15 @@ impl Plan {
         let mut lock = None;
         if !entries(data_dir)?.contains(&data_dir.join(NodeFile::NAME)) {
             self.begin().await?;
-            if self.place == 0 && !self.setup.has_cluster()? {
+            if self.position == 0 && !self.setup.has_cluster()? {
                 lock = Some(self.lock()?);
-                self.found().await?;
+                self.create_cluster().await?;
             } else {
                 self.join().await?;
             }
         }
-        let (file, dir) = (NodeFile::read(data_dir).map_err(SetupError::from)?, data_dir.display());
+        let file = NodeFile::read(data_dir).map_err(SetupError::from)?;
+        let dir = data_dir.display();
         if file.name != *name {
             return Err(
                 SetupError::invalid(format!("{dir} is the data directory of {}, not of {name}", file.name)).into()
@@ -195,9 +197,10 @@ impl Plan {
             let _lock = lock.map_or_else(|| self.lock(), Ok)?;
             self.setup.publish_operator()?;
             if !is_authority_of(&self.authority()?, data_dir, &file) {
-                let error =
-                    SetupError::invalid(format!("another node has founded the cluster since {dir} was created"));
-                return Err(error.hint("it has never served: empty it, and check --expect on all nodes").into());
+                let error = SetupError::invalid(format!("another node has created the cluster since {dir} was set up"));
+                return Err(error
+                    .hint("this node has never served: empty its data directory, and check --expect on all nodes")
+                    .into());
             }
         }
         self.setup.note_formed(name)?;
@@ -216,7 +219,8 @@ impl Plan {
         self.setup.note_waiting(name)
     }
 
-    /// Refuses a name that was formed before, unless the cluster says that it is no member any more.
+    /// Fails unless the cluster confirms that this former member was removed. Otherwise a node that lost its disk could
+    /// return without the writes that it acknowledged.
     async fn check_removed(&self) -> Result<(), SetupError> {
         let cluster = async { read_cluster(&self.client(&self.authority()?)?).await };
         match cluster.await {
@@ -237,23 +241,23 @@ impl Plan {
         }
     }
 
-    /// Founds the cluster if every other node has said that its disk is empty, and none of them serves.
-    async fn found(&self) -> Result<(), Halt> {
+    /// Creates the cluster if every other node has reported an empty disk and none of them is serving.
+    async fn create_cluster(&self) -> Result<(), Halt> {
         if let Some(absent) = self.others.iter().find(|other| !self.setup.is_waiting(&other.name)) {
             return Err(Halt::Wait(format!("{} has not started with an empty disk and the same --form", absent.name)));
         }
         if let Some(running) = node::answering(self.others.clone()).await.first() {
-            return Err(Halt::Wait(format!("{} responds, so there may be a cluster already", running.peer)));
+            return Err(Halt::Wait(format!("{} is reachable, so a cluster may already exist", running.peer)));
         }
         if self.setup.has_cluster()? {
-            return Err(Halt::Wait("another node has founded it".to_owned()));
+            return Err(Halt::Wait("another node has created the cluster".to_owned()));
         }
         self.setup.make_password()?;
         let password = hash_password(self.setup.password()?.expose())?;
         remove(&self.own.operator_dir)?;
         mark(&self.own.data_dir.join(FORMING))?;
         let file = self.own.write(&new_authority()?, password)?;
-        tracing::info!(cluster = file.cluster, "this node has founded the cluster");
+        tracing::info!(cluster = file.cluster, "this node has created the cluster");
         Ok(())
     }
 
@@ -262,8 +266,8 @@ impl Plan {
         if !self.setup.operator().exists() {
             return Err(Halt::Wait(format!("there is no CA in {}", self.setup.operator().display())));
         }
-        if let Some(earlier) = self.others[..self.place].iter().find(|other| self.setup.is_waiting(&other.name)) {
-            return Err(Halt::Wait(format!("{} comes first", earlier.name)));
+        if let Some(earlier) = self.others[..self.position].iter().find(|other| self.setup.is_waiting(&other.name)) {
+            return Err(Halt::Wait(format!("{} has to join first", earlier.name)));
         }
         let halt = |error: SetupError| match &error {
             SetupError::Client(
@@ -282,10 +286,10 @@ impl Plan {
         }
         let ticket = self.request_ticket(&client, &authority).await.map_err(halt)?;
         let address = self.own.address();
-        let deadline = Instant::now() + JOIN;
-        // The leader refuses while it promotes another node.
+        let deadline = Instant::now() + JOIN_TIMEOUT;
+        // The leader rejects a join while it is promoting another node.
         while let Err(error) = node::join(&ticket, &address, self.plain_peers, deadline).await {
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
             if Instant::now() >= deadline {
                 return Err(Halt::Wait(error.to_string()));
             }
@@ -316,9 +320,9 @@ impl Plan {
         Ok(ClusterCa::load(&self.setup.operator())?)
     }
 
-    /// The administrator's client for the other nodes.
+    /// Returns a client for the other nodes that signs in as the administrator.
     fn client(&self, authority: &ClusterCa) -> Result<Client, SetupError> {
-        // With --tls-cert, the others are taken to have theirs from the same CA: one in its chain, or in the shared directory.
+        // With --tls-cert, assume that all nodes use the same CA, found in this node's chain or in the shared directory.
         let shared = dirs::read_text(&self.setup.api_ca()).unwrap_or_default();
         let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
@@ -329,15 +333,16 @@ impl Plan {
         })?)
     }
 
-    /// The roles of the members that have this node's name.
+    /// Returns the roles of the members that have this node's name.
     fn own_roles(&self, cluster: &Cluster) -> impl Iterator<Item = MemberRole> {
         cluster.members.iter().filter(|member| member.name == self.own.node.name).map(|member| member.role)
     }
 
     fn lost_disk(&self) -> SetupError {
-        let (name, dir) = (&self.own.node.name, self.own.data_dir.display());
+        let name = &self.own.node.name;
+        let dir = self.own.data_dir.display();
         SetupError::invalid(format!("{name} was formed before, but {dir} is empty")).hint(format!(
-            "mount its disk; if that is lost, run `quartermaster cluster remove {name}` and start it again while the \
+            "mount its disk; if the disk is lost, run `quartermaster cluster remove {name}` and restart this node while the \
              others run"
         ))
     }

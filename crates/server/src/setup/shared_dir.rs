@@ -5,9 +5,9 @@
 //! | `NAME.waiting` | this node has started with an empty disk |
 //! | `NAME.formed` | this node has a data directory, and may have acknowledged writes |
 //! | `admin.password` | the administrator's password |
-//! | `operator/` | the CA; `operator.new/` until the first node's data directory is whole |
+//! | `operator/` | the CA; `operator.new/` until the first node's data directory is complete |
 //! | `api-ca.pem` | optional: the CA of the nodes' `--tls-cert` |
-//! | `lock` | held while a node founds the cluster |
+//! | `lock` | held while a node creates the cluster |
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ use quartermaster_client::Secret;
 use super::dirs::{self, entries, mark, remove};
 use super::{SetupError, random_hex};
 
-/// Random bytes of a generated password.
+/// Number of random bytes in a generated password.
 const PASSWORD_BYTES: usize = 16;
 
 /// The shared directory.
@@ -70,15 +70,16 @@ impl SharedDir {
         remove(&self.formed(name))
     }
 
-    /// Whether anything here shows that a cluster was founded.
+    /// Returns true if the directory shows that a cluster was created.
     pub(super) fn has_cluster(&self) -> Result<bool, SetupError> {
         let shows = |path: &PathBuf| *path == self.operator() || path.extension().is_some_and(|end| end == "formed");
         Ok(entries(&self.0)?.iter().any(shows))
     }
 
-    /// Gives a new CA its name, unless there is one already.
+    /// Renames `operator.new/` to `operator/`, unless that already exists.
     pub(super) fn publish_operator(&self) -> Result<(), SetupError> {
-        let (new, operator) = (self.new_operator(), self.operator());
+        let new = self.new_operator();
+        let operator = self.operator();
         if !operator.exists() {
             dirs::sync(&new)?;
             fs::rename(&new, &operator).map_err(SetupError::file("create", &operator))?;
