@@ -1,4 +1,4 @@
-//! `serve --dev`: one throw-away node with a sample license.
+//! `serve --dev`: runs a temporary node with a sample license.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -18,15 +18,15 @@ use super::{Failure, files, now, print};
 
 const ADMIN: &str = "admin";
 const CLAIMS: &str = "label = 'Sample license'\nquota = '100GB'\nseats = [{ type = 'sample', count = 5 }]";
-/// How long the node may take to start.
+/// Timeout for the node's start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the node in a new directory, which goes when it stops.
+/// Runs the node in a new directory, which is deleted when the node stops.
 pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
     let within = within.unwrap_or_else(std::env::temp_dir);
     let dir = tempfile::Builder::new().prefix("quartermaster-dev-").tempdir_in(&within);
     let dir = dir.map_err(|error| files::cannot_write(&within, &error))?;
-    // No browser trusts a new CA, so loopback goes without TLS. Nobody calls the peer port.
+    // No browser trusts a new CA, so loopback is served without TLS. The peer port is unused, so any port will do.
     let is_local =
         settings.listen.iter().chain(settings.extra_listen.iter().flatten()).all(|one| one.ip().is_loopback());
     settings.plain_http.get_or_insert(is_local && settings.tls_cert.is_none());
@@ -54,12 +54,12 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
         if let Err(failure) =
             super::runtime().and_then(|runtime| runtime.block_on(install_sample(&url, &password, &home)))
         {
-            print::say(&format!("warning: the sample license is not installed: {}", failure.message));
+            print::say(&format!("warning: cannot install the sample license: {}", failure.message));
         }
-        let (home, ca) =
-            (home.display(), if has_tls { format!(" --ca {}", home.join("ca.pem").display()) } else { String::new() });
+        let ca = if has_tls { format!(" --ca {}", home.join("ca.pem").display()) } else { String::new() };
+        let home = home.display();
         print::say(&format!(
-            "A throw-away node runs; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  user {ADMIN}, password \
+            "A temporary node is running; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  user {ADMIN}, password \
              {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  Issuer   {home}/issuer.pem signs more licenses\n  CA       {home}/ca.pem verifies proofs and reports\n"
         ));
     });
@@ -74,7 +74,7 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
         unreachable_patience: Some(START_TIMEOUT),
         ..ClientConfig::new([url])
     })?;
-    // An earlier request would be an error in the log.
+    // Wait until the node is ready, because an earlier request would be logged as an error.
     client.send(Request::root(["readyz"])).await?;
     let key = SigningKey::generate(Algorithm::Ed25519)?;
     files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;

@@ -1,4 +1,4 @@
-//! How a command ends: its exit code and its error message.
+//! Maps errors to exit codes, messages and hints.
 
 use std::fmt;
 use std::process::ExitCode;
@@ -31,11 +31,11 @@ Exit codes:
 /// An exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
+    /// Success.
     Done = 0,
-    /// Failed, for a reason that has no code of its own.
+    /// A failure that has no more specific code.
     Failed = 1,
-    /// Wrong usage.
+    /// Invalid arguments or input files.
     Usage = 2,
     /// No node could be reached.
     NoNode = 3,
@@ -68,7 +68,7 @@ impl Exit {
         Exit::Interrupted,
     ];
 
-    /// The exit code for an HTTP error status.
+    /// Returns the exit code for an HTTP error status.
     #[must_use]
     pub const fn from_status(status: u16) -> Exit {
         match status {
@@ -87,16 +87,16 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Why a command failed.
+/// The error of a failed command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The exit code.
     pub exit: Exit,
-    /// What happened; empty when there is nothing to print.
+    /// The error message; empty if there is nothing to print.
     pub(super) message: String,
     /// The nodes that were tried, and why each attempt failed.
     pub(super) tried: Vec<Attempt>,
-    /// What the user can do about it.
+    /// Advice on how to resolve the error.
     pub(super) hint: Option<String>,
 }
 
@@ -134,7 +134,7 @@ impl Failure {
         Failure::new(Exit::Done, "")
     }
 
-    /// Prints it on standard error.
+    /// Prints the error to standard error.
     pub(super) fn print(&self) {
         if !self.message.is_empty() {
             super::print::say(self.to_string().trim_end());
@@ -171,22 +171,24 @@ impl From<ClientError> for Failure {
             ClientError::Config(_) => (Exit::Usage, None),
             ClientError::NoNode { tried } => (Exit::NoNode, Some(unreachable_hint(&tried))),
             ClientError::NotServed { retry_after: Some(wait), .. } => {
-                (Exit::Unhealthy, Some(format!("the cluster asks to be tried again in {} s", wait.as_secs())))
+                (Exit::Unhealthy, Some(format!("try again in {} s", wait.as_secs())))
             }
             ClientError::NotServed { retry_after: None, .. } => {
                 (Exit::Unhealthy, Some("see which nodes are up: quartermaster cluster status".to_owned()))
             }
             ClientError::Unknown { .. } => {
-                (Exit::Unhealthy, Some("check whether it was done before you try again".to_owned()))
+                (Exit::Unhealthy, Some("check whether the change was applied before you try again".to_owned()))
             }
-            // every error of the API has a code
+            // Every API error has a code, so this response came from another server.
             ClientError::Refused { status: 404, error, node, .. } if error.code.is_empty() => (
                 Exit::Failed,
-                Some(format!("{node} is no node, or a proxy that does not pass /api/v1 on: check --addr")),
+                Some(format!(
+                    "{node} is not a Quartermaster node, or is a proxy that does not forward /api/v1: check --addr"
+                )),
             ),
             ClientError::Refused { status, error, .. } => (Exit::from_status(status), super::hint::of(status, &error)),
             ClientError::Strange { .. } => {
-                (Exit::Failed, Some("is that a node's API address? quartermaster health livez".to_owned()))
+                (Exit::Failed, Some("check that --addr is a node's API address: quartermaster health livez".to_owned()))
             }
         };
         Failure { exit, message, tried, hint }

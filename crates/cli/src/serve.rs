@@ -27,13 +27,13 @@ SIGTERM and SIGINT stop the node cleanly.";
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct Serve {
-    /// The node's data directory, created by `cluster init`, `cluster join`, --prepared or --form
+    /// The node's data directory; an empty one is set up with --prepared or --form
     #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]
     data_dir: Option<PathBuf>,
-    /// Run one throw-away node with a sample license and a random password, in a temporary directory or one below --data-dir
+    /// Run a temporary node with a sample license and a random password; its data is deleted when it stops
     #[arg(long, conflicts_with = "form")]
     dev: bool,
-    /// Settings in TOML, under the flags' names with _ for -
+    /// TOML file with settings; the keys are the flag names, with _ instead of -
     #[arg(long, env = "QUARTERMASTER_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -51,7 +51,7 @@ impl Serve {
             within => return dev::serve(self.settings.over(file?.unwrap_or_default()), within, manual),
         };
         let settings = self.settings.over(file?.unwrap_or_default());
-        // one that this user may not see is reported when it is read
+        // If the file's existence cannot be checked, assume that it exists, so that reading it reports the real error.
         let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
         if !self.form.is_wanted() && prepared.is_none() {
             NodeFile::read(&data_dir).map_err(|error| match error {
@@ -60,7 +60,7 @@ impl Serve {
             })?;
         }
         setup::remove_stale_marker(&data_dir)?;
-        // It may just have been moved from another disk, and the node is about to acknowledge writes on top of it.
+        // The data may just have been copied from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);
         let config = NodeConfig { manual, ..settings.decide(data_dir)? };
         match (self.form.plan(&config)?, prepared) {

@@ -1,5 +1,5 @@
-//! `cluster cert`: new certificates for a node, and a new authority for the cluster. Runs offline, where the key of the
-//! cluster's CA is stored.
+//! `cluster cert`: issues new certificates for a node, or creates a new CA. Runs offline, on the machine that has the
+//! CA's key.
 
 use std::path::{Path, PathBuf};
 
@@ -22,19 +22,19 @@ pub(crate) struct Cert {
     #[arg(long, value_name = "DIR", conflicts_with_all = ["node", "out_dir"],
           required_unless_present_any = ["node", "new_ca", "forget_old_ca"])]
     data_dir: Option<PathBuf>,
-    /// A node's id
+    /// Node id
     #[arg(long, requires = "out_dir")]
     node: Option<u64>,
     /// Directory for the certificates, to be copied to identity/ in the node's data directory
     #[arg(long, value_name = "DIR")]
     out_dir: Option<PathBuf>,
-    /// A name or address in the API's certificate, besides those that it has in --data-dir; may be given several times
+    /// Host name or address to add to the API certificate; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Instead of certificates, create a new CA in this directory; its ca.pem also has the old one
+    /// Create a new CA in this directory instead of issuing certificates; its ca.pem also contains the old CA
     #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca"])]
     new_ca: Option<PathBuf>,
-    /// Instead of certificates, remove older CAs from ca.pem in --operator-dir
+    /// Remove older CAs from ca.pem in --operator-dir instead of issuing certificates
     #[arg(long, conflicts_with_all = ["data_dir", "node"])]
     forget_old_ca: bool,
 }
@@ -52,16 +52,16 @@ impl Cert {
             context
                 .out
                 .say("create a backup now, and keep the old ca.pem: earlier backups and reports need it as --ca");
-            return ca_written(context, &self.operator_dir, "the new CA only");
+            return ca_written(context, &self.operator_dir, "only the new CA");
         }
         let (node, dir, hosts) = match (self.data_dir, self.node, self.out_dir) {
             (Some(data_dir), _, _) => {
                 let file = NodeFile::read(&data_dir)?;
                 if !is_authority_of(&authority, &data_dir, &file) {
-                    return Err(Failure::usage("that node belongs to another cluster than the CA"));
+                    return Err(Failure::usage("the node and the CA belong to different clusters"));
                 }
                 let identity = data_dir.join("identity");
-                // what is missing or damaged is made anew
+                // A missing or damaged certificate is not an error here, because this command replaces it.
                 let present = NodeIdentity::load(&identity)
                     .and_then(|old| quartermaster_replica::identity::hosts(&old.api.certificate));
                 let present = present.unwrap_or_default();
@@ -69,7 +69,7 @@ impl Cert {
                 (file.node, identity, certificate_hosts([present, self.hosts, vec![host]].concat(), &file.api)?)
             }
             (None, Some(node), Some(dir)) if !self.hosts.is_empty() => (node, dir, with_loopback(self.hosts)),
-            _ => return Err(Failure::usage("--node needs --out-dir and at least one --host")),
+            _ => return Err(Failure::usage("--node requires --out-dir and at least one --host")),
         };
         let identity = certify(&authority, node, &hosts)?;
         identity.write(&dir)?;
@@ -78,7 +78,7 @@ impl Cert {
         const FIELDS: [Field; 3] =
             [("Node", "/node", Kind::Plain), ("Certificates", "/dir", Kind::Plain), ("Hosts", "/hosts", Kind::Plain)];
         context.out.one(&output, &FIELDS)?;
-        context.out.say("no restart is needed: the node takes them within seconds once it has them");
+        context.out.say("no restart is needed: the node loads new certificates within seconds");
         Ok(())
     }
 }
@@ -87,6 +87,8 @@ fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failur
     let file = dir.join("ca.pem");
     const FIELDS: [Field; 1] = [("CA for clients and nodes", "/ca_file", Kind::Plain)];
     context.out.one(&json!({ "ca_file": file }), &FIELDS)?;
-    context.out.say(&format!("who has this file trusts {trusted}; next steps: docs/operations.md#a-new-ca"));
+    context
+        .out
+        .say(&format!("clients and nodes with this file trust {trusted}; next steps: docs/operations.md#a-new-ca"));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `cluster`: creates a cluster, joins it and changes its members.
+//! `cluster`: creates a cluster, shows its state and changes its members.
 
 mod cert;
 mod init;
@@ -44,27 +44,27 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum ClusterCommand {
-    /// Write a file for each node, from which nodes form a cluster; later: add nodes, replace one, renew certificates
+    /// Write the files that nodes start from: to create a cluster, add or replace nodes, or renew certificates
     Prepare(Box<prepare::Prepare>),
-    /// Create a cluster: its certificate authority, first node and first administrator (offline)
+    /// Create a new, empty cluster by hand, without prepared files (offline)
     Init(Box<init::Init>),
     /// Create a one-time ticket that lets a new node join
     Ticket(ticket::TicketArgs),
     /// Join a cluster with a ticket, and create the new node's data directory
     Join(ticket::Join),
-    /// Give a lost administrator a new password with the cluster's CA (offline)
+    /// Reset an administrator's password, using the cluster's CA (offline)
     ResetAdmin(reset_admin::ResetAdmin),
-    /// Create new certificates for a node with the cluster's CA, or a new CA (offline)
+    /// Issue new certificates for a node, or create a new CA (offline)
     Cert(cert::Cert),
-    /// Create a cluster from a backup, with one node (offline)
+    /// Create a single-node cluster from a backup (offline)
     Restore(restore::Restore),
     /// Recover from one surviving disk when the majority is permanently lost (offline)
     Rescue(rescue::Rescue),
     /// Show the cluster and its members; exit code 5 when it is not healthy
     Status,
-    /// Print the site that vendors bind licenses to: a hash of the key of the cluster's CA
+    /// Print the site id that vendors bind licenses to: a hash of the CA's public key
     Site {
-        /// A CA's certificate, such as operator/ca.pem, to read instead of asking the cluster
+        /// Read the id from this CA certificate, such as operator/ca.pem, instead of from the cluster
         file: Option<PathBuf>,
     },
     /// List the members
@@ -72,40 +72,40 @@ pub(super) enum ClusterCommand {
     Members,
     /// Turn a learner that has caught up into a voter
     Promote {
-        /// The node's id or name
+        /// Node id or name
         node: String,
-        /// How long to wait until it has caught up
+        /// How long to wait for the node to catch up
         #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "60s")]
         wait: Duration,
     },
     /// Remove a member permanently; its id is never used again
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
-        /// The node's id or name
+        /// Node id or name
         node: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
     /// Change the addresses of a member
     Update {
-        /// The node's id or name
+        /// Node id or name
         node: String,
-        /// Its new address for other nodes
+        /// New address for other nodes
         #[arg(long, value_name = "HOST:PORT", required_unless_present = "api")]
         peer: Option<String>,
-        /// Its new URL for clients
+        /// New URL for clients
         #[arg(long, value_name = "URL")]
         api: Option<String>,
     },
-    /// Hand leadership to a voter
+    /// Transfer leadership to a voter
     Transfer {
-        /// The node's id or name
+        /// Node id or name
         node: String,
     },
-    /// Show the progress of an upgrade; with --finalize, activate the new build's rules
+    /// Show the progress of an upgrade; with --finalize, activate the new version's rules
     Upgrade(upgrade::Upgrade),
-    /// Show how far cluster time is from the nodes' clocks; with --accept, set it by them
+    /// Compare cluster time with the nodes' clocks; with --accept, set it from them
     Time(time::Time),
 }
 
@@ -125,7 +125,7 @@ const MEMBERS: [Field; 13] = [
     ("SYNC", pointer!(Member.sync_us), Kind::Micros),
 ];
 
-/// How often a learner's progress is checked.
+/// Interval between checks of a learner's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl ClusterCommand {
@@ -170,7 +170,7 @@ impl ClusterCommand {
                 let node = node_id(&client, &node).await?;
                 let request = Request::post(["cluster", "leader"]).json(&json!({ "node": node }));
                 let cluster = client.send(request).await?.json()?;
-                context.out.either(&cluster, || format!("node {node} leads\n"))
+                context.out.either(&cluster, || format!("node {node} is now the leader\n"))
             }
         }
     }
@@ -181,12 +181,15 @@ fn list_members(context: &Context, cluster: &Response<Cluster>) -> Result<(), Fa
 }
 
 async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
-    /// Largest file of certificates that is read, in bytes.
+    /// Maximum size of a certificate file, in bytes.
     const MAX_PEM_BYTES: usize = 1 << 20;
     let site = match file {
         Some(file) => hex(&identity::site(&files::read_text(file, MAX_PEM_BYTES)?)?),
         None => {
-            let too_old = || Failure::failed("this node names no site").hint("upgrade it, or give operator/ca.pem");
+            let too_old = || {
+                Failure::failed("this node is too old to report its site")
+                    .hint("upgrade it, or run `quartermaster cluster site operator/ca.pem`")
+            };
             status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?
         }
     };
@@ -217,7 +220,7 @@ async fn show(context: &Context) -> Result<(), Failure> {
     }
 }
 
-/// The id of the member with this id or name.
+/// Returns the id of the member with this id or name.
 async fn node_id(client: &Client, node: &str) -> Result<u64, Failure> {
     if let Ok(id) = node.trim().parse() {
         return Ok(id);
@@ -225,7 +228,7 @@ async fn node_id(client: &Client, node: &str) -> Result<u64, Failure> {
     let cluster = status::cluster(client).await?;
     let found = cluster.members.iter().find(|member| member.name == node).map(|member| member.id);
     let names = || cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
-    found.ok_or_else(|| Failure::not_found(format!("no node is called {node}; there are {}", names())))
+    found.ok_or_else(|| Failure::not_found(format!("node {node} not found; the members are {}", names())))
 }
 
 async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Failure> {
@@ -251,13 +254,13 @@ async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Fa
     }
 }
 
-/// Whether a node is still a learner, so that a refused promotion may succeed once it has caught up.
+/// Returns true if a node is still a learner, in which case a refused promotion may succeed once it has caught up.
 async fn is_learner(client: &Client, node: u64) -> bool {
     let Ok(cluster) = status::cluster(client).await else { return false };
     cluster.members.iter().any(|member| member.id == node && member.role == MemberRole::Learner)
 }
 
-/// How many records a member is behind the most advanced member.
+/// Returns the number of records by which a member lags behind the most advanced member.
 async fn lag(client: &Client, node: u64) -> Option<u64> {
     let cluster = status::cluster(client).await.ok()?;
     let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);

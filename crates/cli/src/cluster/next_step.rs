@@ -1,4 +1,4 @@
-//! What starts a new node: the next step after a command that made its data directory.
+//! Builds the command that starts a new node, for printing after its data directory has been created.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,7 +9,7 @@ use quartermaster_client::{host_of, port_of};
 /// The data directory and the settings of the packaged service.
 const SERVICE_DATA: &str = "/var/lib/quartermaster";
 const SERVICE_CONFIG: &str = "/etc/quartermaster/quartermaster.toml";
-/// Where the service's unit may be: from the package, from the tarball, or made by hand.
+/// Directories that may hold the systemd unit, whether it came from the package or the tarball or was written by hand.
 const UNITS: [&str; 4] =
     ["/usr/lib/systemd/system", "/lib/systemd/system", "/usr/local/lib/systemd/system", "/etc/systemd/system"];
 /// The ports that `serve` and the service listen on unless told otherwise.
@@ -17,15 +17,15 @@ const API_PORT: u16 = 8089;
 const PEER_PORT: u16 = 8090;
 const PORTS: [(&str, u16); 2] = [("listen", API_PORT), ("peer_listen", PEER_PORT)];
 
-/// A new node, as its operator described it.
+/// The addresses and data directory of a new node.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NewNode<'a> {
     pub(super) data_dir: &'a Path,
-    /// Its address for other nodes.
+    /// The node's address for other nodes.
     pub(super) peer: &'a str,
-    /// Its URL for clients.
+    /// The node's URL for clients.
     pub(super) api: &'a str,
-    /// Whether nodes connect to each other without TLS.
+    /// True if nodes connect to each other without TLS.
     pub(super) plain_peers: bool,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct NewNode<'a> {
 struct Setting(&'static str, Option<SocketAddr>);
 
 impl NewNode<'_> {
-    /// Says how to start the node so that others reach it at the addresses that it was given.
+    /// Returns instructions for starting the node so that it is reachable at its addresses.
     pub(super) fn next_step(self) -> String {
         let has_unit = || UNITS.iter().any(|dir| Path::new(dir).join("quartermaster.service").exists());
         if self.data_dir == Path::new(SERVICE_DATA) && has_unit() {
@@ -59,7 +59,7 @@ impl NewNode<'_> {
     fn start_service(self, is_root: bool) -> String {
         let settings = self.settings();
         let is_plain = settings.iter().any(|Setting(_, address)| address.is_none());
-        // the package's settings: all IPv4 addresses, which plain connections must not have
+        // The packaged configuration listens on all IPv4 addresses, which is not allowed without TLS.
         let is_set = |Setting(key, address): &&Setting| {
             address.is_some_and(|address| {
                 let suits = address.ip() == Ipv4Addr::UNSPECIFIED || address.is_ipv4() && !is_plain;
@@ -83,7 +83,7 @@ impl NewNode<'_> {
         let api = listen(&api_host, port_of(self.api).unwrap_or(API_PORT), plain_http);
         let peer = listen(peer_host, peer_port.parse().unwrap_or(PEER_PORT), self.plain_peers);
         let mut settings = vec![Setting("listen", Some(api)), Setting("peer_listen", Some(peer))];
-        // Other ports on loopback: this machine has several nodes, and each needs one for its metrics, too.
+        // Non-default ports on loopback suggest several nodes on one machine, so each needs its own metrics port too.
         if api.ip().is_loopback() && peer.ip().is_loopback() && (api.port(), peer.port()) != (API_PORT, PEER_PORT) {
             let port = api.port().max(peer.port()).saturating_add(1);
             settings.push(Setting("metrics_listen", Some((Ipv4Addr::LOCALHOST, port).into())));
@@ -103,8 +103,8 @@ impl fmt::Display for Setting {
     }
 }
 
-/// Where a node listens that others reach at `host`. Without TLS that is loopback only. A public address may belong to
-/// a router in front of the machine, and clients on the machine use loopback: so it is all addresses.
+/// Returns the listen address for a node that others reach at `host`. Without TLS it must be loopback. Otherwise it is
+/// all addresses, because `host` may belong to a router in front of the machine, and local clients use loopback.
 fn listen(host: &str, port: u16, is_plain: bool) -> SocketAddr {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     let ip = match address {
@@ -116,7 +116,7 @@ fn listen(host: &str, port: u16, is_plain: bool) -> SocketAddr {
     SocketAddr::new(ip, port)
 }
 
-/// A word as a shell reads it.
+/// Quotes a word for the shell, if necessary.
 fn quoted(word: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
     if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }

@@ -1,4 +1,4 @@
-//! `cluster prepare`: a read-only file for each node, from which nodes form a cluster without a shared disk.
+//! `cluster prepare`: writes a file for each node, from which the nodes form a cluster without a shared disk.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -29,9 +29,9 @@ Examples:
 The first run creates the CA. Later runs ask the cluster: a new host gets a file with which it joins, and a member gets one
 with new certificates.";
 
-/// How long a new node's file can be used.
+/// Lifetime of a new node's file.
 const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
-/// For how many seconds a node that is to be replaced may still seem to be up.
+/// Number of seconds to wait for the cluster to notice that a node is down.
 const NOTICE_SECONDS: u32 = 10;
 const ADMIN: &str = "admin";
 
@@ -45,7 +45,7 @@ const COLUMNS: [Field; 4] = [
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
 pub(crate) struct Prepare {
-    /// The nodes' host names or IPv4 addresses; a name's first label names its node
+    /// Host names or IPv4 addresses of the nodes; the part of a host name before the first dot becomes the node name
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Directory of the cluster's CA; keep it off the nodes
@@ -54,25 +54,25 @@ pub(crate) struct Prepare {
     /// Directory for the nodes' files; they hold private keys
     #[arg(long, value_name = "DIR", default_value = "nodes")]
     out_dir: PathBuf,
-    /// A new cluster's name
+    /// Name of a new cluster
     #[arg(long, default_value = "quartermaster")]
     name: String,
     /// The time zone whose midnight ends a new cluster's license day
     #[arg(long, default_value = "UTC")]
     zone: String,
-    /// File with the password of a new cluster's `admin` [default: a random one, in admin.password of --operator-dir]
+    /// File with the password for a new cluster's `admin` [default: a random password, saved as admin.password in --operator-dir]
     #[arg(long, value_name = "FILE")]
     admin_password_file: Option<PathBuf>,
-    /// Another name in every API certificate, such as a load balancer's; may be given several times
+    /// Additional host name for every API certificate, such as a load balancer's; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// The port of the nodes' API
+    /// Port of the nodes' API
     #[arg(long, value_name = "PORT", default_value_t = 8089)]
     api_port: u16,
-    /// The port for other nodes
+    /// Port for connections between nodes
     #[arg(long, value_name = "PORT", default_value_t = 8090)]
     peer_port: u16,
-    /// These nodes have lost their disks: remove them, and let them join under new ids
+    /// Replace nodes that have lost their disks: remove them, and let them join under new ids
     #[arg(long)]
     replace: bool,
 }
@@ -87,13 +87,16 @@ impl Prepare {
             self.for_new_cluster(context, &members)?
         };
         context.out.list(&json!({ "items": rows }), &COLUMNS)?;
-        context.out.say("give each node its file: as /etc/quartermaster/prepared.node, or by serve --prepared FILE");
+        context.out.say(
+            "copy each file to its node as /etc/quartermaster/prepared.node, or pass it to `serve --prepared FILE`",
+        );
         Ok(())
     }
 
-    /// The nodes, with the ids of a new cluster.
+    /// Returns the nodes, numbered as in a new cluster.
     fn members(&self) -> Result<Vec<TicketMember>, Failure> {
-        let (mut names, mut members) = (BTreeSet::new(), Vec::new());
+        let mut names = BTreeSet::new();
+        let mut members = Vec::new();
         for (host, id) in
             self.nodes.iter().flat_map(|hosts| hosts.split(',')).map(|host| host.trim().to_lowercase()).zip(1..)
         {
@@ -102,12 +105,11 @@ impl Prepare {
             let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
             let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
             if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
-                return Err(
-                    Failure::usage(format!("`{host}` is no host name or IPv4 address")).hint("write it without a port")
-                );
+                return Err(Failure::usage(format!("`{host}` is not a host name or IPv4 address"))
+                    .hint("leave out the scheme and the port"));
             }
             if !names.insert(name.clone()) {
-                return Err(Failure::usage(format!("two nodes would be called {name}")));
+                return Err(Failure::usage(format!("two nodes would be named {name}")));
             }
             members.push(TicketMember { id, name, peer: format!("{host}:{}", self.peer_port), api });
         }
@@ -126,8 +128,10 @@ impl Prepare {
             password: Secret::new(hash_password(&password)?.to_string()),
             until: (wall_clock() + VALID).timestamp(),
         });
-        let (cluster, secret) = (uuid::Uuid::new_v4().to_string(), Secret::new(random_hex(SECRET_BYTES)?));
-        let (authority, mut rows) = (ClusterCa::create(&cluster)?, Vec::new());
+        let cluster = uuid::Uuid::new_v4().to_string();
+        let secret = Secret::new(random_hex(SECRET_BYTES)?);
+        let authority = ClusterCa::create(&cluster)?;
+        let mut rows = Vec::new();
         for own in members {
             let identity = certify(&authority, own.id, &self.certified_hosts(own, Vec::new())?)?;
             let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
@@ -141,7 +145,7 @@ impl Prepare {
             dirs::create(&self.operator_dir)?;
             files::write_whole(&password_file, format!("{password}\n").as_bytes())?;
         }
-        // last, because with it the next run takes the cluster for a living one
+        // The CA is written last, because once it exists the next run assumes that the cluster does too.
         authority.write(&self.operator_dir)?;
         let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
         let (operator, password) = (self.operator_dir.display(), password_file.display());
@@ -154,18 +158,22 @@ impl Prepare {
     }
 
     async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
-        let (authority, client) = (ClusterCa::load(&self.operator_dir)?, context.client.connect()?);
+        let authority = ClusterCa::load(&self.operator_dir)?;
+        let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| {
             let dir = self.operator_dir.display();
-            failure.hint(format!("{dir} has a CA: log in to its cluster, or name another --operator-dir for a new one"))
+            failure.hint(format!("{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"))
         })?;
         if !authority.is_of(&cluster.cluster_id) {
-            return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {}", cluster.name)));
+            return Err(Failure::usage(format!(
+                "the CA in --operator-dir does not belong to cluster {}",
+                cluster.name
+            )));
         }
         let mut rows = Vec::new();
         for own in wanted {
             let member = cluster.members.iter().find(|member| member.name == own.name);
-            // The names that were asked for earlier stay.
+            // Keep the host names of the previous certificate.
             let earlier = Prepared::read(&self.file(&own.name)).ok().filter(|old| authority.is_of(&old.ticket.cluster));
             let earlier = earlier
                 .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
@@ -199,7 +207,7 @@ impl Prepare {
         if let Some(founder) = cluster.members.iter().find(|member| self.can_create_alone(member)) {
             let host = api_host(&founder.api)?;
             context.out.say(&format!(
-                "note: the file of {} can still found a cluster on an empty disk while the other nodes are down; replace \
+                "note: the file of {} can still create a new cluster on an empty disk while the other nodes are down; replace \
                  it with one from `quartermaster cluster prepare {host}`",
                 founder.name
             ));
@@ -207,7 +215,7 @@ impl Prepare {
         Ok(rows)
     }
 
-    /// Returns whether the member's file founds a cluster without asking any other node.
+    /// Returns true if the member's file would create a cluster without contacting any other node.
     fn can_create_alone(&self, member: &Member) -> bool {
         Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
             let is_valid = |founding: &Founding| founding.until >= wall_clock().timestamp();
@@ -230,7 +238,7 @@ impl Prepare {
     }
 }
 
-/// The cluster takes some seconds to notice that a node is gone. One that it has not asked yet is not known to be.
+/// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
 async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
     for _ in 0..NOTICE_SECONDS {
         if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
@@ -238,5 +246,5 @@ async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> 
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    Err(Failure::refused(format!("{} is up, so it has its disk", lost.name)).hint("stop it first"))
+    Err(Failure::refused(format!("{} is up, so it has not lost its disk", lost.name)).hint("stop it first"))
 }

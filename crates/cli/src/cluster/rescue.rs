@@ -1,5 +1,5 @@
-//! Goes on from one surviving disk when the majority is permanently lost: one voter, a new cluster id, the same CA. Runs
-//! offline.
+//! `cluster rescue`: recovers from one surviving disk when the majority is permanently lost. The result is a cluster
+//! with one voter, a new cluster id and the same CA. Runs offline.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ use super::restore::warn_of_lost_usage;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, blocking, files};
 
-/// Goes on from one surviving disk.
+/// Recovers a cluster from one surviving disk.
 #[derive(Debug, Args)]
 pub(crate) struct Rescue {
     /// The surviving node's data directory
@@ -28,13 +28,13 @@ pub(crate) struct Rescue {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// Names a member that is gone although something responds at its address; may be given several times
+    /// Treat this member as gone even though something responds at its address; may be given several times
     #[arg(long, value_name = "NODE")]
     gone: Vec<String>,
     /// Revoke all tokens and logins
     #[arg(long)]
     end_tokens: bool,
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }
@@ -54,19 +54,21 @@ impl Rescue {
         let _lock = node::lock(&self.data_dir)?;
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         if !is_authority_of(&authority, &self.data_dir, &file) {
-            return Err(Failure::usage("that node belongs to another cluster than the CA"));
+            return Err(Failure::usage("the node and the CA belong to different clusters"));
         }
         let failed = |error: StartError| Failure::failed(error.to_string());
         let (dir, runtime) = (self.data_dir.clone(), Handle::current());
         let survivor = blocking(move || runtime.block_on(load_survivor(&dir)).map_err(failed)).await;
-        // root has opened the log, which makes files: give them back, whatever came of it
+        // Opening the log creates files. If root runs this, they must go back to the node's user even after a failure.
         files::give_to_owner_of(&self.data_dir, &self.data_dir)?;
         let survivor = survivor?;
         let state = survivor.state;
         if state.cluster_id != file.cluster {
-            return Err(Failure::usage("this node was restored and has not started: start it, it needs no rescue"));
+            return Err(Failure::usage(
+                "this node was restored and has not started yet: start it instead of rescuing it",
+            ));
         }
-        // `cluster update` changes the members, not the node's file
+        // `cluster update` changes the membership but not node.toml, so the membership has the current addresses.
         if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
             (file.peer, file.api) = (own.peer.clone(), own.api.clone());
         }
@@ -77,19 +79,19 @@ impl Rescue {
         if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
             let (name, peer) = (&alive.name, &alive.peer);
             return Err(Failure::refused(format!("node {name} responds at {peer}")).hint(format!(
-                "if a majority can run, start it: nothing needs a rescue. If not, stop {name} permanently. If something else \
-                 answers there, add --gone {name}"
+                "if a majority of the nodes can run, start them instead. Otherwise stop {name} permanently. If another \
+                 program uses that address, add --gone {name}"
             )));
         }
         let (seq, time) = (state.heads.seq, state.now);
         context.out.say(&format!(
-            "{} has records up to {seq}, of {time}. What was acknowledged after that may be lost: if another disk \
-             survived, too, rescue the one with more records",
+            "{} has records up to {seq}, written at {time}. Writes acknowledged after that may be lost. If another disk \
+             also survived, rescue the one with more records",
             self.data_dir.display()
         ));
         warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
         let question =
-            format!("go on with {} alone, as a new cluster? The other nodes must never start again", file.name);
+            format!("continue with {} alone, as a new cluster? The other nodes must never start again", file.name);
         context.client.confirm(&question, self.yes)?;
 
         let cluster = uuid::Uuid::new_v4().to_string();
@@ -108,7 +110,7 @@ impl Rescue {
         };
         write_first_command(&self.data_dir, &first).map_err(failed)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
-        // from here on it is another cluster's node
+        // This write commits the rescue: from now on the node belongs to the new cluster.
         let file = NodeFile { cluster, ..file };
         file.replace(&self.data_dir)?;
         files::give_to_owner_of(&self.data_dir, &self.data_dir)?;
@@ -117,7 +119,7 @@ impl Rescue {
             "node": file.node, "peer": file.peer, "api": file.api,
         });
         context.out.one(&output, &FIELDS)?;
-        context.out.say("now start this node again; then add new ones by ticket, with empty data directories");
+        context.out.say("now start this node again; then add new nodes with `quartermaster cluster prepare HOST…` and empty data directories");
         Ok(())
     }
 }

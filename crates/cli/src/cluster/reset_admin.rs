@@ -1,5 +1,5 @@
-//! Lets the operator back into a cluster without a usable administrator. Runs offline, where the key of the cluster's
-//! CA is stored.
+//! `cluster reset-admin`: restores access to a cluster in which no administrator can sign in. Runs offline, on the
+//! machine that has the CA's key.
 
 use std::path::PathBuf;
 
@@ -12,13 +12,13 @@ use serde_json::json;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ask, files};
 
-/// Gives an administrator a new password, all rights, and an account if it has none.
+/// Gives an administrator a new password and all permissions, creating the account if necessary.
 #[derive(Debug, Args)]
 pub(crate) struct ResetAdmin {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// The data directory of any node, which carries the request out when it starts next
+    /// Data directory of any node; the node applies the request at its next start
     #[arg(long, value_name = "DIR", conflicts_with = "out", required_unless_present = "out")]
     data_dir: Option<PathBuf>,
     /// File for the request, to be copied to reset-admin.toml in a node's data directory
@@ -40,12 +40,12 @@ impl ResetAdmin {
         let path = match (&self.data_dir, &self.out) {
             (Some(data_dir), _) => {
                 if !is_authority_of(&authority, data_dir, &NodeFile::read(data_dir)?) {
-                    return Err(Failure::usage("that node belongs to another cluster than the CA"));
+                    return Err(Failure::usage("the node and the CA belong to different clusters"));
                 }
                 data_dir.join(AdminReset::FILE)
             }
             (None, Some(out)) => out.clone(),
-            (None, None) => return Err(Failure::usage("--data-dir or --out is missing")),
+            (None, None) => return Err(Failure::usage("either --data-dir or --out is required")),
         };
         let password = ask::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
         let password = Secret::new(hash_password(password.expose())?.to_string());
@@ -53,7 +53,7 @@ impl ResetAdmin {
         if let Some(data_dir) = &self.data_dir {
             let trusted = NodeIdentity::load(&data_dir.join("identity"))?.ca;
             request.verify(&trusted).map_err(|_not_signed| {
-                Failure::refused("that node does not trust this CA any more: use the newest operator directory")
+                Failure::refused("the node does not trust this CA any more: use the newest operator directory")
             })?;
         }
         request.write(&path)?;

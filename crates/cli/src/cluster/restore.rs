@@ -1,4 +1,4 @@
-//! Begins a cluster from a backup: one voter, a new cluster id, the same CA. Runs offline.
+//! `cluster restore`: creates a cluster from a backup, with one voter, a new cluster id and the same CA. Runs offline.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -19,15 +19,15 @@ use super::next_step::NewNode;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, backup, blocking, files};
 
-/// By how many days cluster time steps forward by itself, at most.
+/// Maximum number of days by which cluster time steps forward automatically.
 const MAX_STEP_DAYS: u64 = 40;
 
-/// Begins a cluster from a backup.
+/// Creates a cluster from a backup.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The backup
+    /// Backup file
     file: PathBuf,
-    /// The node's data directory; must not exist yet, or be empty
+    /// The node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// Directory of the cluster's CA
@@ -42,10 +42,10 @@ pub(crate) struct Restore {
     /// The node's URL for clients
     #[arg(long, value_name = "URL")]
     api: String,
-    /// A name or address in the API's certificate; may be given several times [default: the host of --api]
+    /// Host name or address for the API certificate; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Revoke all tokens and logins, so that none works that was revoked after the backup
+    /// Revoke all tokens and logins; otherwise those that were revoked after the backup become valid again
     #[arg(long)]
     end_tokens: bool,
 }
@@ -64,28 +64,30 @@ impl Restore {
         check_peer(&self.peer)?;
         let hosts = certificate_hosts(self.hosts.clone(), &self.api)?;
         let authority = ClusterCa::load(&self.operator_dir)?;
-        // a backup from before the CA was replaced is checked by the old one
+        // A backup from before the CA was replaced is verified with the old CA, given with --ca.
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
         let (end_tokens, data_dir) = (self.end_tokens, self.data_dir.clone());
         let (peer, api) = (self.peer.clone(), self.api.clone());
         let output = blocking(move || {
-            let (file, dir) = (files::open(&self.file)?, EmptyDir::create(&self.data_dir)?);
+            let file = files::open(&self.file)?;
+            let dir = EmptyDir::create(&self.data_dir)?;
             dir.fill(NodeFile::RESTORE_BEGUN, "", || self.restore(file, authority, &trusted, &hosts))
         })
         .await?;
         context.out.one(&output, &FIELDS)?;
         let node = NewNode { data_dir: &data_dir, peer: &peer, api: &api, plain_peers: false };
-        context
-            .out
-            .say(&format!("{}\nthen add the other nodes by ticket, with empty data directories", node.next_step()));
+        context.out.say(&format!(
+            "{}\nthen add the other nodes with `quartermaster cluster prepare HOST…` and empty data directories",
+            node.next_step()
+        ));
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this is a trial"));
+            context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this restore is a test"));
         }
         warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
         if output["days_old"].as_u64().is_some_and(|days| days >= MAX_STEP_DAYS) {
-            context
-                .out
-                .say("the backup is old: once the node runs, set the time by quartermaster cluster time --accept");
+            context.out.say(
+                "the backup is old: once the node is running, set the time with `quartermaster cluster time --accept`",
+            );
         }
         if !end_tokens {
             context
@@ -102,8 +104,8 @@ impl Restore {
         let Contents { head, signer, is_exact } = backup::unpack(file, &state_dir, Some(trusted)).map_err(invalid)?;
         if signer.is_none_or(|node| !authority.is_of(&node.cluster)) {
             let cluster = &head.cluster;
-            return Err(Failure::refused("the CA in --operator-dir is not that of the backup's cluster")
-                .hint(format!("name the operator directory of cluster {cluster}")));
+            return Err(Failure::refused("the CA in --operator-dir does not belong to the backup's cluster")
+                .hint(format!("use the operator directory of cluster {cluster}")));
         }
         let state = backup::load(&state_dir, &head).map_err(invalid)?;
         if !is_exact {
@@ -145,12 +147,12 @@ impl Restore {
     }
 }
 
-/// Warns if the last record is older than the reports that agents send again.
+/// Warns if the last record is older than the oldest reports that agents resend.
 pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
     if days_old >= MAX_LATE_DAYS as u64 {
         context.out.say(&format!(
-            "warning: the data is {days_old} days old. Agents send again only the usage of today and the {MAX_LATE_DAYS} \
-             days before: whatever else was counted since then is lost"
+            "warning: the data is {days_old} days old. Agents resend only the usage of today and the previous \
+             {MAX_LATE_DAYS} days; any other usage since then is lost"
         ));
     }
 }

@@ -1,4 +1,4 @@
-//! Adds a node to a cluster: the operator creates a ticket, and the new node joins with it.
+//! `cluster ticket` and `cluster join`: the operator creates a ticket, and a new node joins the cluster with it.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -27,10 +27,10 @@ pub(crate) struct TicketArgs {
     /// File for the ticket; it holds private keys, so give it only to the new node's operator
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// How long it is valid
+    /// How long the ticket is valid
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "24h")]
     ttl: Duration,
-    /// A name or address in the API's certificate, besides loopback's; may be given several times
+    /// Host name or address for the API certificate, in addition to loopback; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
 }
@@ -63,10 +63,10 @@ impl TicketArgs {
 /// Joins a cluster with a ticket.
 #[derive(Debug, Args)]
 pub(crate) struct Join {
-    /// The ticket
+    /// Ticket file
     #[arg(long, value_name = "FILE")]
     ticket: PathBuf,
-    /// The new node's data directory; must not exist yet, or be empty
+    /// The new node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// The node's name
@@ -78,7 +78,7 @@ pub(crate) struct Join {
     /// The node's URL for clients
     #[arg(long, value_name = "URL")]
     api: String,
-    /// The cluster's nodes connect to each other without TLS, on loopback
+    /// Connect to the other nodes without TLS; on loopback addresses only
     #[arg(long)]
     plain_peers: bool,
 }
@@ -90,7 +90,7 @@ impl Join {
         check_peer(&self.peer)?;
         api_host(&self.api)?;
         let ticket = Ticket::read(&self.ticket)?;
-        // An interrupted join needs it again.
+        // The ticket must survive a power failure, because an interrupted join needs it again.
         quartermaster_replica::durable::sync_foreign(&self.ticket);
         let dir = EmptyDir::create(&self.data_dir)?;
         let address = NodeAddress {
@@ -102,7 +102,7 @@ impl Join {
         let joined = node::join(&ticket, &address, self.plain_peers, Instant::now() + context.client.timeout()).await;
         progress.finish_and_clear();
         joined.map_err(|error| {
-            let hint = "is a member reachable from here, and is the ticket still valid? quartermaster cluster status";
+            let hint = "check that a member is reachable from here and that the ticket is still valid: quartermaster cluster status";
             Failure::failed(error.to_string()).hint(hint)
         })?;
         let file = dir.fill(NodeFile::JOIN_BEGUN, "", || write_joined(&self.data_dir, &ticket, &address))?;
@@ -115,7 +115,7 @@ impl Join {
         context.out.one(&output, &FIELDS)?;
         let (data_dir, plain_peers) = (&self.data_dir, self.plain_peers);
         context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers }.next_step());
-        context.out.say(&format!("then let it vote: quartermaster cluster promote {}", file.node));
+        context.out.say(&format!("then make it a voter: quartermaster cluster promote {}", file.node));
         Ok(())
     }
 }

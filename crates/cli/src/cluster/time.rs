@@ -1,4 +1,4 @@
-//! `cluster time`: shows how far cluster time is from the nodes' clocks, and sets it by them.
+//! `cluster time`: compares cluster time with the nodes' clocks, and sets it from them.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;
@@ -13,10 +13,10 @@ use crate::{Context, Failure, Response, status};
 /// Shows cluster time, or sets it.
 #[derive(Debug, Args)]
 pub(crate) struct Time {
-    /// Set cluster time by the clocks of a majority of nodes, also back
+    /// Set cluster time from the clocks of a majority of nodes, even if that moves it backward
     #[arg(long)]
     accept: bool,
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(short, long, requires = "accept")]
     yes: bool,
 }
@@ -51,13 +51,13 @@ impl Time {
     }
 }
 
-/// A clock that is further from those of a majority is wrong, in milliseconds.
+/// Maximum difference from the majority's clocks before a node's clock is reported as wrong, in milliseconds.
 const MAX_SKEW_MS: u64 = 60_000;
 
-/// How far cluster time is from the nodes' clocks.
+/// Describes the difference between cluster time and the nodes' clocks.
 pub(crate) fn difference(cluster: &Cluster) -> String {
     let Some(ahead) = cluster.clocks_ahead_ms else {
-        return "the clocks of no majority of nodes agree".to_owned();
+        return "there is no majority of nodes whose clocks agree".to_owned();
     };
     let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
     let wrong = cluster.members.iter().filter_map(|member| {

@@ -1,5 +1,5 @@
-//! `cluster upgrade`: shows which build each node runs, and finalizes an upgrade. After that, older builds cannot take
-//! part any more.
+//! `cluster upgrade`: shows which version each node runs, and finalizes an upgrade. After that, older versions can no
+//! longer be members.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;
@@ -14,10 +14,10 @@ use crate::{Context, Failure, Response, status};
 /// Shows the progress of an upgrade, or finalizes it.
 #[derive(Debug, Args)]
 pub(crate) struct Upgrade {
-    /// Activate the new build's rules; older builds cannot use this cluster's data afterwards
+    /// Activate the new version's rules; older versions cannot use this cluster's data afterwards
     #[arg(long)]
     finalize: bool,
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(short, long, requires = "finalize")]
     yes: bool,
 }
@@ -34,10 +34,10 @@ impl Upgrade {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         if self.finalize {
-            let question = "activate the newest rules? Older builds cannot use this cluster's data afterwards";
+            let question = "activate the newest rules? Older versions cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
             let cluster = Response::<Cluster>::to(Request::post(["cluster", "upgrade"]), &client).await?;
-            return context.out.either(&cluster.json, || format!("rules {} decide now\n", cluster.rules));
+            return context.out.either(&cluster.json, || format!("rules {} are now active\n", cluster.rules));
         }
         let cluster = status::cluster(&client).await?;
         let next_step = next_upgrade_step(&cluster);
@@ -48,7 +48,7 @@ impl Upgrade {
         }
         context.out.either(&output, || {
             let next = next_step.unwrap_or_else(|| "nothing is left to do".to_owned());
-            format!("{}rules {} decide; {next}\n", print::table(members, &NODES), cluster.rules)
+            format!("{}rules {} are active; {next}\n", print::table(members, &NODES), cluster.rules)
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The node's certificates: new ones are taken when their files change or on SIGHUP, and the log warns before they end.
+//! Loads the node's certificates, reloads them on SIGHUP or when their files change, and warns before they expire.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,16 +19,17 @@ use super::NodeError;
 use crate::config::NodeConfig;
 use crate::http::tls::Tls;
 
-/// From how many days before its end the log warns of a certificate.
+/// Number of days before a certificate expires at which the warnings start.
 const WARN_DAYS: i64 = 30;
-/// How often it does.
+/// Interval between warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
-/// How often the files are looked at.
+/// Interval between checks for changed files.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-/// In the directory of the identity: the hash of the certificates that were last taken from the prepared file.
+/// The file in `identity/` that holds the hash of the certificates last copied from the prepared file.
 const ADOPTED: &str = "prepared.sha256";
-/// How our own certificates are renewed.
-const RENEW: &str = "`quartermaster cluster cert`, see docs/operations.md#certificates";
+/// Renewal instructions for certificates from the cluster's CA.
+const RENEW: &str =
+    "with `quartermaster cluster prepare HOST` or `quartermaster cluster cert`, see docs/operations.md#certificates";
 
 /// An error that keeps the node from using new certificates. The old ones stay in use.
 #[derive(Debug, thiserror::Error)]
@@ -45,23 +46,23 @@ enum ReloadError {
     OlderCa,
 }
 
-/// The certificates in use, shared with the parts of the node that show them.
+/// The certificates in use, shared with the parts of the node that present them.
 pub(super) struct Certificates {
     node: u64,
-    /// The directory of the identity.
+    /// The `identity/` directory.
     dir: PathBuf,
-    /// The API's certificate and key, if they are not those of the identity.
+    /// The paths from `--tls-cert` and `--tls-key`.
     own_api: Option<(PathBuf, PathBuf)>,
-    /// The file of `cluster prepare`.
+    /// The path from `--prepared`.
     prepared: Option<PathBuf>,
-    /// For connections between nodes.
+    /// The TLS configuration for connections between nodes.
     pub(super) peers: Security,
-    /// For clients; `None` without TLS.
+    /// The TLS configuration for clients, or `None` with `--plain-http`.
     pub(super) clients: Option<Tls>,
     pub(super) signer: CurrentSigner,
-    /// What the node trusts: `ca.pem` as it was loaded last.
+    /// The content of `ca.pem` when it was last loaded.
     authority: Mutex<String>,
-    /// When the first certificate of the identity ends, in seconds since 1970.
+    /// The earliest expiry time of the node's certificates, in seconds since 1970.
     pub(super) end: Arc<AtomicU64>,
 }
 
@@ -93,7 +94,7 @@ impl Certificates {
         Ok(certificates)
     }
 
-    /// Takes the certificates that are in the files now, for new connections. What is not usable changes nothing.
+    /// Reloads the certificates for new connections. If the files are invalid, the old certificates stay in use.
     pub(super) fn reload(&self) {
         sync(&self.dir, self.own_api.as_ref(), self.prepared.as_deref());
         adopt(self.prepared.as_deref(), &self.dir, self.node);
@@ -149,7 +150,8 @@ impl Certificates {
         Ok(())
     }
 
-    /// Reloads when the files have changed, and then stayed the same: a key and its certificate come one after the other.
+    /// Reloads after the files have changed and then stayed unchanged for one interval, because a key and its
+    /// certificate are not replaced at the same instant.
     pub(super) async fn watch(self: Arc<Self>) {
         let look = async || {
             let own = Arc::clone(&self);
@@ -181,7 +183,7 @@ impl Certificates {
             .collect::<Vec<u8>>()])
     }
 
-    /// Warns of certificates that end soon, at once and then every day.
+    /// Warns about certificates that expire soon, at startup and then daily.
     pub(super) async fn warn_daily(&self) {
         loop {
             self.warn();
@@ -191,25 +193,25 @@ impl Certificates {
 
     fn warn(&self) {
         let api = api_files(&self.dir, self.own_api.as_ref()).0;
-        let renewed_by = if self.own_api.is_some() { "whoever made it" } else { RENEW };
+        let renewed_by = if self.own_api.is_some() { "with its issuer" } else { RENEW };
         for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
             if let Some(days) = ends_soon(&file) {
                 let file = file.display();
-                tracing::warn!(%file, days, node = self.node, "a certificate expires soon: renew it by {renew}");
+                tracing::warn!(%file, days, node = self.node, "a certificate expires soon: renew it {renew}");
             }
         }
     }
 }
 
-/// Syncs the files that the operator may have copied. Without them, the node would not start after a power cut.
+/// Syncs files that the operator may have just copied. If a power failure lost them, the node could not start.
 fn sync(dir: &Path, own_api: Option<&(PathBuf, PathBuf)>, prepared: Option<&Path>) {
     durable::sync_foreign_dir(dir);
     let own_api = own_api.into_iter().flat_map(|(certificate, key)| [certificate.as_path(), key.as_path()]);
     own_api.chain(prepared).for_each(durable::sync_foreign);
 }
 
-/// Copies new certificates from the prepared file into the identity. Each is taken once, so that an old file does not undo
-/// a later `cluster cert`.
+/// Copies new certificates from the prepared file into `identity/`. Each set is copied only once, so that an old file
+/// does not undo a later `cluster cert`.
 fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
     let copy = |path| -> Result<(), ReloadError> {
         let new = Prepared::read(path)?.ticket.identity;
@@ -217,7 +219,8 @@ fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
         if quartermaster_types::text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
             return Ok(());
         }
-        let (name, old) = (new.name()?, NodeIdentity::load(dir).ok());
+        let name = new.name()?;
+        let old = NodeIdentity::load(dir).ok();
         if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
             return Err(ReloadError::OtherPreparedNode { node: name.node, cluster: name.cluster });
         }
@@ -228,11 +231,11 @@ fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
         Ok(durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE)?)
     };
     if let Some(Err(error)) = prepared.filter(|path| path.exists()).map(copy) {
-        tracing::warn!(%error, "the certificates of the prepared file are not used");
+        tracing::warn!(%error, "ignoring the certificates in the prepared file");
     }
 }
 
-/// In how many days the certificate in a file ends, if that is soon.
+/// Returns the number of days until the certificate in `file` expires, if that is soon.
 fn ends_soon(file: &Path) -> Option<i64> {
     let days = days_left(&quartermaster_types::text::read(file).ok()?).ok()?;
     (days < WARN_DAYS).then_some(days)

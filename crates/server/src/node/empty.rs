@@ -1,7 +1,7 @@
-//! How nodes with empty disks find each other.
+//! Lets nodes with empty disks recognize each other.
 //!
-//! Such a node offers a protocol name in the TLS handshake of its peer port (ALPN), and a node with data never does. So
-//! the handshake itself is the answer, and both sides have shown their certificates.
+//! An empty node offers a special protocol name (ALPN) in the TLS handshake on its peer port; a node with data never
+//! does. The handshake alone therefore tells whether a node is empty, and it authenticates both sides.
 
 use std::convert::Infallible;
 use std::io;
@@ -19,10 +19,10 @@ use super::NodeError;
 use crate::http::waiting::serve_each;
 
 const EMPTY: &[u8] = b"quartermaster-empty";
-/// How long a node may take to answer.
+/// Timeout for the name lookup, and again for the handshake.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Tells other nodes that this one is empty, until it is dropped. `called` is set when one of them calls it as a member.
+/// Tells other nodes that this one is empty, until the future is dropped. Sets `called` if a running member connects.
 pub(crate) async fn answer_probes(
     listener: TcpListener,
     identity: &NodeIdentity,
@@ -39,7 +39,7 @@ pub(crate) async fn answer_probes(
     .await)
 }
 
-/// Whether another node is empty.
+/// Returns true if `other` has an empty disk.
 pub(crate) async fn is_empty(identity: &NodeIdentity, other: &TicketMember) -> Result<bool, NodeError> {
     let mut config = Arc::unwrap_or_clone(peer_client(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];

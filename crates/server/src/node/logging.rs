@@ -8,7 +8,7 @@ use tracing_subscriber::EnvFilter;
 use super::NodeError;
 use crate::config::LogFormat;
 
-/// What people call the levels, besides `off`, `error`, `warn`, `info`, `debug` and `trace`.
+/// Common alternative names for the levels `off`, `error`, `warn`, `info`, `debug` and `trace`.
 const SYNONYMS: [(&str, &str); 10] = [
     ("warning", "warn"),
     ("warnings", "warn"),
@@ -22,8 +22,8 @@ const SYNONYMS: [(&str, &str); 10] = [
     ("none", "off"),
 ];
 
-/// The crates whose own log lines a filter may choose by their name alone. A name chooses every target that begins with
-/// it, so `quartermaster` chooses all of ours.
+/// The crates that a filter can select by name alone. A name selects every target that starts with it, so
+/// `quartermaster` selects all of ours.
 const CRATES: [&str; 16] = [
     "quartermaster",
     "quartermaster_agent",
@@ -122,13 +122,13 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
     let started = if text { lines.try_init() } else { lines.json().flatten_event(true).try_init() };
     started.map_err(NodeError::Telemetry)?;
     for word in unknown {
-        tracing::warn!(word, "the log filter has an unknown level, and info is used");
+        tracing::warn!(word, "unknown level in the log filter; using info instead");
     }
     Ok(())
 }
 
-/// The filter with the levels that it means, and the words that are no level. The library would take such a word for
-/// the name of a crate, and log nothing else.
+/// Returns the normalized filter and any unknown levels in it. `EnvFilter` would treat an unknown level as a crate
+/// name and silence everything else.
 fn directives(filter: &str) -> (String, Vec<String>) {
     let mut unknown = Vec::new();
     let mut level = |word: &str| {

@@ -1,4 +1,7 @@
-//! Starts and stops a node: connects configuration, replica, HTTP listeners and metrics.
+//! Starts and stops a node.
+//!
+//! Starting locks the data directory, loads the certificates, starts the replica, and then opens the listeners.
+//! Stopping reports "not ready", lets running requests finish, and stops the replica last, because they still need it.
 
 mod admin_reset;
 mod backups;
@@ -56,15 +59,15 @@ pub(crate) const LOCK_FILE: &str = "lock";
 /// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
 /// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
 const FEW_CORES: usize = 2;
-/// Maximum number of threads that handle requests on more cores; one core is left to the replica's thread.
+/// Maximum default number of request threads.
 const MAX_REQUEST_THREADS: usize = 8;
-/// How often recorded samples are moved to their buckets, so that memory does not grow between scrapes.
+/// Interval at which histogram samples are moved to their buckets, so that memory does not grow between scrapes.
 const METRICS_DRAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Creates the databases of a new node. `first` creates a new cluster; it is `None` for a node that joins one.
 ///
 /// # Errors
-/// If there are databases already, or they cannot be written.
+/// If the databases already exist or cannot be written.
 pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeError> {
     quartermaster_replica::create(data_dir, first).map_err(NodeError::data)
 }
@@ -76,7 +79,7 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
 /// If the node is running, a record cannot be read, or a chain does not match.
 pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
     NodeFile::read(data_dir)?;
-    // nothing is written, so that anybody can verify a copy on a read-only disk
+    // The lock file is not created, so that a copy on a read-only disk can be verified.
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
     quartermaster_replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::data)
 }
@@ -89,7 +92,8 @@ pub fn run(config: NodeConfig) -> Result<(), NodeError> {
     run_forming(&config, None::<std::future::Ready<_>>)
 }
 
-/// Like [`run`]. If there is a `form`, it fills the locked data directory first, and the node makes itself a voter.
+/// Like [`run`], but first awaits `form`, if given, to fill the locked data directory. The node then promotes itself
+/// to a voter.
 pub(crate) fn run_forming<E: From<NodeError>>(
     config: &NodeConfig,
     form: Option<impl Future<Output = Result<(), E>>>,
@@ -107,7 +111,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     let promotes_itself = form.is_some();
     if let Some(form) = form {
         let Some(formed) = runtime.block_on(signals.unless_stopped(with_probes(config, form))) else {
-            // does not wait for a name server
+            // A normal shutdown would wait for pending name lookups.
             runtime.shutdown_background();
             return Ok(());
         };
@@ -119,7 +123,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     Ok(ran?)
 }
 
-/// Waits for `form`, and tells probes meanwhile that the node is alive.
+/// Awaits `form` while responding to health probes, so that an orchestrator does not restart a waiting node.
 async fn with_probes<E: From<NodeError>>(
     config: &NodeConfig,
     form: impl Future<Output = Result<(), E>>,
@@ -137,7 +141,7 @@ pub(crate) fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener,
     Ok(tokio::net::TcpListener::from_std(listener)?)
 }
 
-/// Default number of threads that handle requests; 0 means the replica's own thread.
+/// Returns the default number of request threads, leaving one core to the replica. 0 means the replica's own thread.
 fn request_threads() -> usize {
     match std::thread::available_parallelism().map_or(1, usize::from) {
         ..=FEW_CORES => 0,
@@ -259,7 +263,7 @@ async fn run_until_stopped(
                 Signal::Reload => reload(),
             },
             failed = phase.wait_for(|phase| matches!(phase, Phase::Failed(_))) => {
-                let reason = failed.map_or_else(|_| "the replica has ended".to_owned(), |phase| phase.to_string());
+                let reason = failed.map_or_else(|_| "the replica stopped unexpectedly".to_owned(), |phase| phase.to_string());
                 return Err(NodeError::ReplicaFailed(reason));
             }
         }
@@ -308,7 +312,7 @@ fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<(
 fn limits(config: &NodeConfig) -> Limits {
     let files = open_files::raise_limit();
     let connections = open_files::connections(config.connections, files);
-    tracing::info!(open_files = files, connections, "limits of this process");
+    tracing::info!(open_files = files, connections, "process limits");
     Limits {
         connections,
         connections_per_address: config.connections_per_address,
@@ -318,7 +322,7 @@ fn limits(config: &NodeConfig) -> Limits {
     }
 }
 
-/// Starts all listeners, first the one for health and metrics, so that it responds while the others start.
+/// Starts all listeners. The one for health and metrics comes first, so that it responds while the others start.
 async fn listen(
     config: &NodeConfig,
     state: &Arc<ServerState>,
