@@ -148,7 +148,7 @@ fn a_backup_is_restored_with_its_own_ca_only() {
         .arg(cluster.path("operator/ca.pem"))
         .output()
         .expect("it runs");
-    assert!(text(&refused).contains("not that of the backup's cluster"), "{}", text(&refused));
+    assert!(text(&refused).contains("does not belong to the backup's cluster"), "{}", text(&refused));
     assert!(!cluster.path("refused/node.toml").exists());
 }
 
@@ -284,7 +284,7 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
     ended("last");
     let status = succeeded(cluster.cli(&["status"]));
     assert!(status.contains(&format!("the last backup failed: {}: No such file", folder.display())), "{status}");
-    assert!(cluster.nodes[0].log_text().contains("backup_folder is no directory") && !cluster.path("share").exists());
+    assert!(cluster.nodes[0].log_text().contains("backup_folder is not a directory") && !cluster.path("share").exists());
 
     fs::create_dir_all(&folder).expect("made");
     ended("last_good");

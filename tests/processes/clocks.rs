@@ -132,7 +132,7 @@ fn a_cluster_changes_its_ca_without_downtime() {
     signal(node.pid(), "HUP");
     wait_for("the old CA is refused", || {
         let log = node.log_text()[before..].to_owned();
-        if log.contains("has an older CA than the one that the other nodes trust") { Ok(()) } else { Err(log) }
+        if log.contains("from an older CA than the one in use") { Ok(()) } else { Err(log) }
     });
 }
 

@@ -124,9 +124,9 @@ fn a_node_with_a_damaged_log_stays_down_and_is_replaced() {
     expect_refusal(&mut cluster, victim, "the log's folder removed", &["not found at"]);
 
     fs::remove_dir_all(&data).expect("removed");
-    expect_refusal(&mut cluster, victim, "everything removed", &["no node's data directory", "not found at"]);
+    expect_refusal(&mut cluster, victim, "everything removed", &["is not a data directory", "not found at"]);
     fs::create_dir(&data).expect("made");
-    expect_refusal(&mut cluster, victim, "an empty directory", &["no node's data directory", "not found at"]);
+    expect_refusal(&mut cluster, victim, "an empty directory", &["is not a data directory", "not found at"]);
     assert_eq!(fs::read_dir(&data).expect("there").count(), 0, "serve makes nothing in an empty directory");
 
     cluster.report("MEANWHILE", 1);

@@ -40,7 +40,7 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
     // With nobody to ask, it is refused, too. Without the shared directory, it waits.
     trio.kill();
     fs::remove_dir_all(&trio.nodes[0].data).expect("removed");
-    is_refused(&mut trio.nodes[0], "if all disks are gone");
+    is_refused(&mut trio.nodes[0], "if all disks are lost");
     fs::remove_dir_all(trio.setup("")).expect("removed");
     fs::remove_file(&trio.nodes[0].log).expect("removed");
     trio.nodes[0].start();
@@ -79,7 +79,7 @@ fn no_bootstrap_happens_while_another_node_responds_and_a_waiting_node_stops_cle
     let mut trio = Trio::new();
     let _peer = TcpListener::bind(trio.nodes[2].peer).expect("a free port");
     trio.start();
-    logs(&trio.nodes[0], "there may be a cluster already");
+    logs(&trio.nodes[0], "a cluster may already exist");
     assert!(trio.nodes.iter_mut().all(|node| node.stop().success()));
     assert!(!trio.setup("operator").exists());
 }
@@ -92,9 +92,9 @@ fn wrong_flags_and_foreign_files_are_refused() {
     for (at, value, words) in [
         (5, "127.0.0.2", "is not in --expect"),
         (5, "127.0.0.1, 127.0.0.1", "twice"),
-        (5, "127.0.0.1,127.0.0.2:8090", "no host name"),
-        (5, "127.0.0.1,../a", "no host name"),
-        (5, "127.0.0.1,,", "no host name"),
+        (5, "127.0.0.1,127.0.0.2:8090", "not a host name"),
+        (5, "127.0.0.1,../a", "not a host name"),
+        (5, "127.0.0.1,,", "not a host name"),
         (1, &inside, "outside of --data-dir"),
     ] {
         let good = std::mem::replace(&mut node.arguments[at], value.to_owned());

@@ -110,7 +110,7 @@ fn the_operator_key_alone_can_reset_the_administrator() {
     restart(&mut cluster, 1);
     wait_for("the request is refused", || {
         let log = cluster.nodes[1].log_text();
-        if log.contains("this request is not for this cluster") && !file.exists() { Ok(()) } else { Err(log) }
+        if log.contains("the request is not for this cluster") && !file.exists() { Ok(()) } else { Err(log) }
     });
     assert_eq!(login(&cluster, 1, ADMIN, NEW_PASSWORD, "192.0.2.1"), 401);
 
@@ -134,7 +134,7 @@ fn the_operator_key_alone_can_reset_the_administrator() {
     restart(&mut cluster, 2);
     wait_for("the copy is refused", || {
         let log = cluster.nodes[2].log_text();
-        if log.contains("was carried out before; create a new one") { Ok(()) } else { Err(log) }
+        if log.contains("was already used; create a new one") { Ok(()) } else { Err(log) }
     });
     assert_eq!(resets(&cluster, 0, &token), json!(["done", "refused"]), "its tokens are still good");
 }

@@ -118,7 +118,7 @@ fn a_ticket_works_once_under_a_leader_that_it_does_not_name() {
     assert!(joined.status.success(), "{}", output_text(&joined));
     assert_eq!(role(&cluster, second, 2).as_deref(), Some("learner"));
     let again = output_text(&cluster.join_with(&ticket, &cluster.new_node("again")));
-    assert!(again.contains("the cluster refuses this node"), "{again}");
+    assert!(again.contains("the cluster rejected this node"), "{again}");
 }
 
 #[test]
@@ -172,14 +172,14 @@ fn an_interrupted_init_is_repeated_and_removes_no_other_ca() {
     // In the marker, in the CA's certificate, and in a database.
     for blocks in [0, 1, 4] {
         interrupt(blocks, &init(&data));
-        says(&serve(&node), 2, "was not finished: repeat it");
+        says(&serve(&node), 2, "was interrupted: run it again");
     }
 
     fs::remove_dir_all(&operator).expect("removed");
     assert!(offline(&init(&other)).status.success());
     let key = || fs::read(folder.path().join("operator/ca-key.pem")).expect("a key");
     let before = key();
-    says(&offline(&init(&data)), 2, "has a CA already");
+    says(&offline(&init(&data)), 2, "already contains a CA");
     assert_eq!(key(), before);
 
     fs::remove_dir_all(&operator).expect("removed");
@@ -203,10 +203,10 @@ fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_aga
     let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
     let place = ["--data-dir", &data, "--node-name", "n2", "--peer", &peer, "--api", &api];
     interrupt(4, &[&["cluster", "join", "--ticket", &text(&ticket)][..], &place].concat());
-    says(&serve(&node), 2, "was not finished: repeat it");
+    says(&serve(&node), 2, "was interrupted: run it again");
 
     restart(&mut cluster, 1);
-    says(&cluster.join_with(&ticket, &cluster.new_node("elsewhere")), 1, "the cluster refuses this node");
+    says(&cluster.join_with(&ticket, &cluster.new_node("elsewhere")), 1, "the cluster rejected this node");
     let joined = cluster.join_with(&ticket, &node);
     assert!(joined.status.success(), "{joined:?}");
     node.days_ahead = 1;
@@ -215,5 +215,5 @@ fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_aga
 
     node.kill();
     fs::remove_dir_all(&node.data).expect("removed");
-    says(&cluster.join_with(&ticket, &node), 1, "the cluster refuses this node");
+    says(&cluster.join_with(&ticket, &node), 1, "the cluster rejected this node");
 }

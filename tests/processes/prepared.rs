@@ -52,7 +52,7 @@ fn probe(node: &Node, check: &str) -> bool {
 fn nodes_wait_for_all_and_then_form_one_cluster() {
     let mut trio = prepared();
     trio.nodes[..2].iter_mut().for_each(Node::start);
-    logs(&trio.nodes[0], &format!("{} has not said that it is empty", trio.nodes[2].peer));
+    logs(&trio.nodes[0], &format!("{} has not confirmed that it is empty", trio.nodes[2].peer));
     assert!(probe(&trio.nodes[0], "livez") && !probe(&trio.nodes[0], "readyz"));
     assert!(trio.nodes[1].stop().success());
     trio.start();
@@ -95,7 +95,7 @@ fn two_empty_disks_do_not_bootstrap_while_the_third_node_is_down() {
     trio.kill();
     trio.nodes[..2].iter_mut().for_each(lose_disk);
     trio.nodes[..2].iter_mut().for_each(Node::start);
-    logs(&trio.nodes[0], &format!("{} has not said that it is empty", trio.nodes[2].peer));
+    logs(&trio.nodes[0], &format!("{} has not confirmed that it is empty", trio.nodes[2].peer));
     trio.start();
     logs(&trio.nodes[0], "has the cluster's data");
     assert!(trio.nodes[..2].iter().all(|node| !node.data.join("node.toml").exists()));
@@ -119,7 +119,7 @@ fn a_prepared_file_older_than_a_week_does_not_bootstrap() {
     let mut trio = prepared_with(&HOSTS[..1]);
     trio.nodes[0].days_ahead = 8;
     trio.nodes[0].start();
-    logs(&trio.nodes[0], "its file is over a week old");
+    logs(&trio.nodes[0], "file is over a week old");
     assert!(!trio.nodes[0].data.join("node.toml").exists());
 }
 

@@ -35,7 +35,7 @@ fn founded_alone() -> Trio {
 fn grow(trio: &mut Trio) {
     let added = prepare(trio, &HOSTS[1..]);
     assert!(added.status.success(), "{added:?}");
-    assert!(String::from_utf8_lossy(&added.stderr).contains("can still found a cluster"), "{added:?}");
+    assert!(String::from_utf8_lossy(&added.stderr).contains("can still create a new cluster"), "{added:?}");
     trio.start();
     trio.formed();
 }
@@ -86,7 +86,7 @@ fn an_emptied_first_node_does_not_bootstrap_while_later_members_run() {
     grow(&mut trio);
     lose_disk(&mut trio.nodes[0]);
     trio.start();
-    logs(&trio.nodes[0], "a member of the cluster has called it");
+    logs(&trio.nodes[0], "a member of an existing cluster has contacted");
     assert!(!trio.nodes[0].data.join("node.toml").exists());
 }
 
@@ -96,7 +96,7 @@ fn a_renewed_prepared_file_does_not_bootstrap() {
     assert!(prepare(&trio, &HOSTS[..1]).status.success());
     lose_disk(&mut trio.nodes[0]);
     trio.nodes[0].start();
-    logs(&trio.nodes[0], "it has joined before");
+    logs(&trio.nodes[0], "has already joined");
     assert!(!trio.nodes[0].data.join("node.toml").exists());
 }
 
