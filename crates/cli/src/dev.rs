@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quartermaster_client::types::NewKey;
 use quartermaster_client::{Client, ClientConfig, Credential, Request, Secret};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
@@ -12,7 +13,6 @@ use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_server::config::{Manual, NodeConfig, Settings};
 use quartermaster_server::node::{self, Member};
 use quartermaster_server::setup::{self, NewCluster};
-use serde_json::json;
 
 use super::{Failure, files, now, print};
 
@@ -78,11 +78,9 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
     client.send(Request::root(["readyz"])).await?;
     let key = SigningKey::generate(Algorithm::Ed25519)?;
     files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;
-    client
-        .send(Request::post(["keys"]).json(&json!({ "public_key": key.public()?.to_pem(), "label": "Sample issuer" })))
-        .await?;
+    client.trust_key(&NewKey { public_key: key.public()?.to_pem(), label: "Sample issuer".to_owned() }).await?;
     let claims = ClaimsFile::parse(CLAIMS).map_err(|problem| Failure::failed(problem.to_string()))?;
     let license = quartermaster_core::signing::sign(Format::Native, &key, claims, now())?;
-    client.send(Request::post(["licenses"]).body("text/plain; charset=utf-8", license)).await?;
+    client.send(Request::install_license(license)).await?;
     Ok(())
 }

@@ -20,7 +20,9 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
     match error.code.as_str() {
         "not_found" => Some(describe_not_found(text("what"), text("name")).cli_hint()),
         "membership" => Some("see the members and their versions: quartermaster cluster members".to_owned()),
-        code if code.contains("key") => error.hint.as_ref().map(|hint| format!("{hint}: quartermaster key list")),
+        "license_key_unknown" | "license_key_distrusted" => {
+            error.hint.as_ref().map(|hint| format!("{hint}: quartermaster key list"))
+        }
         _ => error.hint.clone(),
     }
 }

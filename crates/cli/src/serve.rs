@@ -14,14 +14,14 @@ use super::{Failure, dev};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster serve --dev
+  quartermaster serve --data-dir n1 --prepared nodes/n1.node \\
+      --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090
+  quartermaster serve --data-dir n1 --config quartermaster.toml
   quartermaster serve --data-dir n1 --listen 127.0.0.1:8089 --plain-http
-  quartermaster serve --data-dir /var/lib/quartermaster --config /etc/quartermaster/quartermaster.toml
-  quartermaster serve --data-dir n1 --listen 0.0.0.0:8089 \\
-      --peer-listen 0.0.0.0:8090
   quartermaster serve --data-dir /data --form /setup --node-name n2 --expect n1,n2,n3 \\
       --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090
 
-Settings come from flags, else from QUARTERMASTER_* variables, else from the file, else they are the defaults.
+Flags take precedence over QUARTERMASTER_* variables, which take precedence over the --config file.
 SIGTERM and SIGINT stop the node cleanly.";
 
 #[derive(Debug, Args)]

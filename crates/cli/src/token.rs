@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use quartermaster_api::fields::name;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{NewToken, TokenAnswer};
-use quartermaster_client::{Client, Request};
+use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_types::duration;
 
 use super::print::{Field, Kind};
@@ -101,8 +101,10 @@ impl Create {
             restricted: self.restricted,
         };
         Response::to(Request::create_token(&token), client).await.map_err(|error| {
+            // A node before 0.4 does not know the field, and rejects the body.
+            let is_too_old =
+                self.restricted && matches!(&error, ClientError::Refused { error, .. } if error.code == "bad_body");
             let failure = Failure::from(error);
-            let is_too_old = failure.message.contains("unknown field `restricted`");
             if is_too_old { failure.hint("restricted tokens require version 0.4 on every node") } else { failure }
         })
     }

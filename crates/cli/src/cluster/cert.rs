@@ -12,8 +12,15 @@ use serde_json::json;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster cert --operator-dir operator --data-dir /var/lib/quartermaster
+  quartermaster cluster cert --operator-dir operator --node 2 --out-dir n2 --host n2.example
+  quartermaster cluster cert --operator-dir operator --new-ca operator-2";
+
 /// Creates new certificates for a node.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Cert {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]

@@ -13,8 +13,18 @@ use super::next_step::NewNode;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ask};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster init --name eu-1 --data-dir n1 --operator-dir operator \\
+      --peer 10.0.0.11:8090 --api https://10.0.0.11:8089
+
+This always creates a new cluster without data; `cluster prepare` is the usual way to do that.
+If a node has lost its disk, use `cluster prepare --replace` instead. If all nodes have, use
+`cluster restore`.";
+
 /// Creates a cluster.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Init {
     /// The first node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]

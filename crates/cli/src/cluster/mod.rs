@@ -17,7 +17,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_api::health;
-use quartermaster_client::types::{Cluster, MemberRole};
+use quartermaster_client::types::{Cluster, MemberAddresses, MemberRole, NewLeader};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::name::hex;
 use quartermaster_replica::identity;
@@ -32,14 +32,16 @@ use super::{Context, Failure, Response, files, status};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
-  quartermaster cluster init --data-dir n1 --operator-dir operator --name eu-1 --zone Europe/Berlin --node-name n1 \\
-      --peer 10.0.0.11:8090 --api https://10.0.0.11:8089 --admin admin --admin-password-file admin.password
-  quartermaster serve --data-dir n1 --listen 10.0.0.11:8089 --peer-listen 10.0.0.11:8090
-  quartermaster cluster ticket --operator-dir operator --out n2.ticket --host 10.0.0.12
-  quartermaster cluster join --ticket n2.ticket --data-dir n2 --node-name n2 --peer 10.0.0.12:8090 \\
-      --api https://10.0.0.12:8089
-  quartermaster cluster promote 2
-  quartermaster cluster upgrade --finalize";
+  quartermaster cluster status
+  quartermaster cluster members
+  quartermaster cluster prepare --replace n2.example
+  quartermaster cluster promote n4
+  quartermaster cluster transfer n2
+  quartermaster cluster update n2 --peer 10.0.0.22:8090 --api https://10.0.0.22:8089
+  quartermaster cluster remove n3
+  quartermaster cluster site
+  quartermaster cluster time
+  quartermaster cluster upgrade";
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
@@ -150,8 +152,7 @@ impl ClusterCommand {
                 let client = context.client.connect()?;
                 let node = node_id(&client, &node).await?;
                 context.client.confirm(&format!("remove node {node} permanently?"), yes)?;
-                let request = Request::delete(["cluster".to_owned(), "members".to_owned(), node.to_string()]);
-                client.send(request).await?;
+                client.remove_member(node).await?;
                 context.out.say(&format!("node {node} is no longer a member; stop it, and never start it again"));
                 Ok(())
             }
@@ -161,14 +162,13 @@ impl ClusterCommand {
                 peer.as_deref().map(check_peer).transpose()?;
                 api.as_deref().map(api_host).transpose()?;
                 let client = context.client.connect()?;
-                let path = ["cluster".to_owned(), "members".to_owned(), node_id(&client, &node).await?.to_string()];
-                let request = Request::patch(path).json(&json!({ "peer": peer, "api": api }));
+                let request = Request::update_member(node_id(&client, &node).await?, &MemberAddresses { peer, api });
                 list_members(context, &Response::to(request, &client).await?)
             }
             ClusterCommand::Transfer { node } => {
                 let client = context.client.connect()?;
                 let node = node_id(&client, &node).await?;
-                let request = Request::post(["cluster", "leader"]).json(&json!({ "node": node }));
+                let request = Request::transfer_leader(&NewLeader::new(node));
                 let cluster = client.send(request).await?.json()?;
                 context.out.either(&cluster, || format!("node {node} is now the leader\n"))
             }
@@ -236,9 +236,8 @@ async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Fa
     let node = node_id(&client, node).await?;
     let deadline = Instant::now() + wait;
     let progress = print::spinner(format!("waiting until node {node} has caught up"));
-    let path = ["cluster".to_owned(), "members".to_owned(), node.to_string(), "promote".to_owned()];
     loop {
-        match client.send(Request::post(path.clone())).await {
+        match client.send(Request::promote_member(node)).await {
             Ok(reply) => {
                 progress.finish_and_clear();
                 return context.out.either(&reply.json()?, || format!("node {node} is a voter\n"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_client::types::Member;
-use quartermaster_client::{Client, Request, host_of};
+use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
 use quartermaster_replica::identity::{ClusterCa, Founding, Prepared, Secret, Ticket, TicketMember, wall_clock};
@@ -26,8 +26,8 @@ Examples:
   quartermaster cluster prepare n4.example n5.example
   quartermaster cluster prepare --replace n2.example
 
-The first run creates the CA. Later runs ask the cluster: a new host gets a file with which it joins, and a member gets one
-with new certificates.";
+The first run creates the CA and the files for a new cluster. Later runs contact the cluster: a new
+host gets a file to join with, and an existing member gets a file with new certificates.";
 
 /// Lifetime of a new node's file.
 const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
@@ -190,7 +190,7 @@ impl Prepare {
                 lost => {
                     if let Some(lost) = lost {
                         wait_until_down(&client, lost).await?;
-                        client.send(Request::delete(["cluster", "members", &lost.id.to_string()])).await?;
+                        client.remove_member(lost.id).await?;
                     }
                     (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
                 }

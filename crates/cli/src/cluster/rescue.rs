@@ -19,8 +19,13 @@ use super::restore::warn_of_lost_usage;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, blocking, files};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster rescue --data-dir /var/lib/quartermaster --operator-dir operator";
+
 /// Recovers a cluster from one surviving disk.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Rescue {
     /// The surviving node's data directory
     #[arg(long, value_name = "DIR")]

@@ -12,8 +12,13 @@ use serde_json::json;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ask, files};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster reset-admin --operator-dir operator --data-dir /var/lib/quartermaster";
+
 /// Gives an administrator a new password and all permissions, creating the account if necessary.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct ResetAdmin {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]

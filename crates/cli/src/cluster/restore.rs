@@ -22,8 +22,14 @@ use crate::{Context, Failure, backup, blocking, files};
 /// Maximum number of days by which cluster time steps forward automatically.
 const MAX_STEP_DAYS: u64 = 40;
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster restore eu-1.backup --data-dir n1 --operator-dir operator \\
+      --node-name n1 --peer n1.example:8090 --api https://n1.example:8089";
+
 /// Creates a cluster from a backup.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Restore {
     /// Backup file
     file: PathBuf,

@@ -18,8 +18,13 @@ use super::next_step::NewNode;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, new_credential};
 
+const TICKET_EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster ticket --operator-dir operator --out n2.ticket --host 10.0.0.12";
+
 /// Creates a ticket.
 #[derive(Debug, Args)]
+#[command(before_help = TICKET_EXAMPLES)]
 pub(crate) struct TicketArgs {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
@@ -60,8 +65,14 @@ impl TicketArgs {
     }
 }
 
+const JOIN_EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster join --ticket n2.ticket --data-dir n2 --node-name n2 \\
+      --peer 10.0.0.12:8090 --api https://10.0.0.12:8089";
+
 /// Joins a cluster with a ticket.
 #[derive(Debug, Args)]
+#[command(before_help = JOIN_EXAMPLES)]
 pub(crate) struct Join {
     /// Ticket file
     #[arg(long, value_name = "FILE")]

@@ -10,8 +10,14 @@ use serde_json::{Value, json};
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, Response, status};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster time
+  quartermaster cluster time --accept";
+
 /// Shows cluster time, or sets it.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Time {
     /// Set cluster time from the clocks of a majority of nodes, even if that moves it backward
     #[arg(long)]
@@ -31,7 +37,7 @@ impl Time {
         if self.accept {
             let question = format!("set cluster time? {}", difference(&cluster));
             context.client.confirm(&question, self.yes)?;
-            let cluster = Response::<Cluster>::to(Request::post(["cluster", "time"]), &client).await?;
+            let cluster = Response::<Cluster>::to(Request::set_cluster_time(), &client).await?;
             return context.out.either(&cluster.json, || format!("cluster time is {}\n", cluster.time));
         }
         let clock = |member: &Member| json!({"id": member.id, "name": member.name, "clock": member.clock_ahead_ms.map(to_cluster_time)});

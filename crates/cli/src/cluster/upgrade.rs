@@ -11,8 +11,14 @@ use serde_json::json;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, Response, status};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster upgrade
+  quartermaster cluster upgrade --finalize";
+
 /// Shows the progress of an upgrade, or finalizes it.
 #[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
 pub(crate) struct Upgrade {
     /// Activate the new version's rules; older versions cannot use this cluster's data afterwards
     #[arg(long)]
@@ -36,7 +42,7 @@ impl Upgrade {
         if self.finalize {
             let question = "activate the newest rules? Older versions cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
-            let cluster = Response::<Cluster>::to(Request::post(["cluster", "upgrade"]), &client).await?;
+            let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), &client).await?;
             return context.out.either(&cluster.json, || format!("rules {} are now active\n", cluster.rules));
         }
         let cluster = status::cluster(&client).await?;

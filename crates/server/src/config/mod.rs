@@ -351,7 +351,7 @@ impl NodeConfig {
         if self.heartbeat < Duration::from_millis(MIN_HEARTBEAT_MS) || self.heartbeat * 2 > min || min >= max {
             return Err(invalid(format!(
                 "invalid timers: heartbeat_ms ({}) must be at least {MIN_HEARTBEAT_MS}, election_min_ms ({}) at least \
-                 twice the heartbeat, and election_max_ms ({}) greater than election_min_ms"
+                 twice the heartbeat, and election_max_ms ({}) greater than election_min_ms",
                 self.heartbeat.as_millis(),
                 min.as_millis(),
                 max.as_millis()

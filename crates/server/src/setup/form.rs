@@ -305,7 +305,7 @@ impl Plan {
         let node = grant.granted.node;
         let ticket = grant.into_ticket(authority, &self.own.hosts);
         if ticket.is_err()
-            && let Err(error) = client.send(Request::delete(["cluster", "tickets", &node.to_string()])).await
+            && let Err(error) = client.revoke_ticket(node).await
         {
             tracing::warn!(%error, node, "cannot revoke the unused ticket");
         }

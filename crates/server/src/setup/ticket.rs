@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use quartermaster_client::{Client, Request, types};
+use quartermaster_client::{Client, types};
 use quartermaster_core::domain::name::{hex, sha256};
 use quartermaster_replica::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use quartermaster_types::duration;
-use serde_json::json;
 
 use super::{SetupError, certify};
 
@@ -23,8 +22,9 @@ impl Grant {
     /// Requests a new node id. The cluster only learns the hash of the secret.
     pub async fn request(client: &Client, ttl: Duration) -> Result<Grant, SetupError> {
         let secret = random_hex(SECRET_BYTES)?;
-        let body = json!({ "secret_hash": hex(&sha256(&[secret.as_bytes()])), "ttl_ms": duration::millis(ttl) });
-        let granted = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
+        let ticket =
+            types::NewTicket { secret_hash: hex(&sha256(&[secret.as_bytes()])), ttl_ms: Some(duration::millis(ttl)) };
+        let granted = client.create_ticket(&ticket).await?;
         Ok(Grant { granted, secret })
     }
 
