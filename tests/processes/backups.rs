@@ -284,7 +284,9 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
     ended("last");
     let status = succeeded(cluster.cli(&["status"]));
     assert!(status.contains(&format!("the last backup failed: {}: No such file", folder.display())), "{status}");
-    assert!(cluster.nodes[0].log_text().contains("backup_folder is not a directory") && !cluster.path("share").exists());
+    assert!(
+        cluster.nodes[0].log_text().contains("backup_folder is not a directory") && !cluster.path("share").exists()
+    );
 
     fs::create_dir_all(&folder).expect("made");
     ended("last_good");

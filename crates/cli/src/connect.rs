@@ -1,5 +1,5 @@
-//! How client commands connect to the cluster and sign in. Secrets come from files, standard input or a prompt, never
-//! from arguments, which other users of the machine can read.
+//! Connects client commands to the cluster and signs them in. Secrets come from files, standard input or a prompt,
+//! never from arguments, which other users of the machine can read.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Secret, url_of};
+use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Secret};
 use quartermaster_types::duration;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
-use super::contexts::{self, Contexts, Stored};
+use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
+use super::exit::Cause;
 use super::{Failure, ask, print};
 
 /// The default of `--addr`: a node on this machine.
@@ -24,7 +25,7 @@ pub(super) struct ClientOptions {
     /// Nodes of the cluster; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
     #[arg(long, global = true, env = "QUARTERMASTER_ADDR", value_name = "URL[,URL…]", value_delimiter = ',')]
     addr: Vec<String>,
-    /// CA certificates in PEM to verify the nodes' certificates with [default: the system's]
+    /// PEM file with the CA that verifies the nodes [default: the system's]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
     /// The user to sign in as
@@ -42,25 +43,25 @@ pub(super) struct ClientOptions {
     /// How long to try in total, such as 500ms, 15s or 2m
     #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = duration::parse, default_value = "15s")]
     timeout: Duration,
-    /// Why you make the change, such as "order 4711"; the journal records it
+    /// Reason for the change, such as "order 4711"; the journal records it
     #[arg(long, global = true, value_name = "TEXT")]
     reason: Option<String>,
-    /// Only show what a change would do; nothing is changed
+    /// Show what a change would do, without applying it
     #[arg(long, global = true)]
     dry_run: bool,
     /// Show the state as of a record (8419), a time in the cluster's zone (2026-11-30T23:59) or the end of a day (2026-11-30)
     #[arg(long, global = true, value_name = "WHEN")]
     at: Option<String>,
-    /// The client that asks about the past. It knows which moment the answers were of.
+    /// The client for `--at`. It remembers which point in history the responses describe.
     #[arg(skip)]
     past: OnceLock<Client>,
-    /// The context that fills in what the options leave open, and its name.
+    /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
     stored: Option<(String, Stored)>,
 }
 
 impl ClientOptions {
-    /// Lets a stored context fill in what flags and variables leave open. Only `login` may name one that does not exist.
+    /// Selects the stored context that provides defaults. Only `login` may name a context that does not exist yet.
     pub(super) fn with_context(mut self, may_be_new: bool) -> Result<ClientOptions, Failure> {
         let given = self.given_nodes();
         let contexts = match Contexts::read() {
@@ -70,25 +71,28 @@ impl ClientOptions {
             }
             contexts => contexts?,
         };
-        // in the client's spelling; it reports a wrong address later
-        let spelled = given.iter().map(|node| url_of(node).unwrap_or_else(|_| node.clone())).collect::<Vec<_>>();
-        let Some(name) = self.context_name().or(contexts.name_for(&spelled).map(String::as_str)) else {
+        let nodes = contexts::normalize(given.iter().map(String::as_str));
+        let Some(name) = self.context_name().or(contexts.name_for(&nodes).map(String::as_str)) else {
             return Ok(self);
         };
         let stored = match contexts.by_name.get(name) {
             None if !may_be_new => return Err(contexts::missing(name)),
-            stored => stored.filter(|stored| stored.has_all(&spelled)).cloned(),
+            Some(stored) if !stored.has_all(&nodes) && self.has_pinned_nodes() => {
+                print::say(&format!("warning: {ADDR_VARIABLE}={} overrides context {name}", given.join(",")));
+                None
+            }
+            stored => stored.filter(|stored| stored.has_all(&nodes)).cloned(),
         };
         self.stored = stored.map(|stored| (name.to_owned(), stored));
         Ok(self)
     }
 
-    /// The context that a flag or variable names.
+    /// Returns the context that a flag or variable selects.
     pub(super) fn context_name(&self) -> Option<&str> {
         self.context.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// These options for a new login: with the stored user, or one that is asked for, and without the stored token.
+    /// Returns the options for a new login: without the stored token, and with the stored user or one from a prompt.
     pub(super) fn for_login(&self) -> Result<ClientOptions, Failure> {
         let mut options = self.clone();
         if options.user.is_none() && options.token_file.is_none() {
@@ -101,30 +105,81 @@ impl ClientOptions {
         Ok(options)
     }
 
-    /// The context's name and a client with its token, if it has one.
+    /// Returns the context's name and a client with its token, if it has one.
     pub(super) fn stored_login(&self) -> Result<Option<(String, Client)>, Failure> {
         let Some(((name, _), token)) = self.stored.as_ref().zip(self.stored_token()?) else { return Ok(None) };
         Ok(Some((name.clone(), self.client(Credential::Bearer(token))?)))
     }
 
-    /// Says that the stored login has expired, if that is why it was refused. A node may no longer know the token.
+    /// Replaces a generic hint with one that refers to the address, CA or credentials that were actually used.
     pub(super) fn explain(&self, failure: Failure) -> Failure {
-        let Some((name, Stored { user, expires: Some(expires), .. })) = &self.stored else { return failure };
-        let is_used = self.credential_is_stored(user) && failure.hint.as_deref() == Some(super::hint::LOGIN);
-        if !is_used || expires.millis() > super::now().0 {
-            return failure;
+        let name = self.stored.as_ref().map(|(name, _)| name);
+        let hint = match failure.cause {
+            Some(Cause::Unauthenticated) => return self.explain_credentials(failure),
+            Some(Cause::Unreachable) if !self.given_nodes().is_empty() => {
+                let source = if self.has_pinned_nodes() { ADDR_VARIABLE } else { "--addr" };
+                Some(format!("check that the node is running, and that the address in {source} is correct"))
+            }
+            Some(Cause::Unreachable) => name.map(|name| {
+                format!("these are the nodes of context {name}: check that they are running, or see quartermaster context list")
+            }),
+            Some(Cause::Untrusted) => match &self.ca {
+                Some(file) => Some(format!(
+                    "{} is not the CA of this node: use the ca.pem from its cluster's operator directory",
+                    file.display()
+                )),
+                None => name.map(|name| {
+                    format!("context {name} does not have this node's CA: sign in again with quartermaster login --ca FILE")
+                }),
+            },
+            None => None,
+        };
+        match hint {
+            Some(hint) => failure.hint(hint),
+            None => failure,
         }
-        Failure::new(failure.exit, format!("the login of context {name} expired at {expires}"))
-            .hint("sign in again: quartermaster login")
     }
 
-    fn credential_is_stored(&self, user: &str) -> bool {
-        self.token_file.is_none()
-            && self.password_file.is_none()
-            && self.user.as_ref().is_none_or(|given| given == user)
+    fn explain_credentials(&self, failure: Failure) -> Failure {
+        if let Some(file) = &self.token_file {
+            let file = file.display();
+            return failure.hint(format!("the token in {file} is wrong, has expired or was revoked: create a new one"));
+        }
+        match (&self.stored, &self.user) {
+            (Some((name, stored)), _) if self.uses_stored_token() => {
+                let message = match stored.expires.filter(|expires| expires.millis() <= super::now().0) {
+                    // The node cannot report this itself, because it may already have deleted the token.
+                    Some(expires) => format!("the login of context {name} expired at {expires}"),
+                    None => format!("the login of context {name} is no longer valid"),
+                };
+                let context = if self.context_name().is_some() { format!(" --context {name}") } else { String::new() };
+                Failure::new(failure.exit, message).hint(format!("sign in again: quartermaster login{context}"))
+            }
+            (_, Some(user)) => {
+                failure.hint(format!("wrong user name or password for {user}, or the account is disabled"))
+            }
+            (_, None) => failure,
+        }
     }
 
-    /// A client that signs in.
+    /// Returns true if requests are signed with the context's token.
+    fn uses_stored_token(&self) -> bool {
+        let is_same_user = |stored: &Stored| self.user.as_ref().is_none_or(|user| *user == stored.user);
+        !self.has_secret_file() && self.stored().is_some_and(is_same_user) && matches!(self.stored_token(), Ok(Some(_)))
+    }
+
+    /// Returns true if the password or token comes from a file, so that nothing is prompted for.
+    pub(super) const fn has_secret_file(&self) -> bool {
+        self.token_file.is_some() || self.password_file.is_some()
+    }
+
+    /// Returns true if the addresses come from the environment.
+    fn has_pinned_nodes(&self) -> bool {
+        !self.given_nodes().is_empty()
+            && contexts::normalize(self.addr.iter().map(String::as_str)) == contexts::pinned_nodes()
+    }
+
+    /// Returns a client with credentials, prompting for the password if necessary.
     pub(super) fn connect(&self) -> Result<Client, Failure> {
         let client = self.client(self.credential()?)?;
         Ok(match &self.at {
@@ -133,27 +188,27 @@ impl ClientOptions {
         })
     }
 
-    /// Whether the command asks about the past.
+    /// Returns true if `--at` is given.
     pub(super) const fn looks_back(&self) -> bool {
         self.at.is_some()
     }
 
-    /// The moment of the past that the last answer was of.
+    /// Returns the point in history that the last response described.
     pub(super) fn answered_as_of(&self) -> Option<AsOf> {
         self.past.get()?.answered_as_of()
     }
 
-    /// A client without credentials, for health checks.
+    /// Returns a client without credentials.
     pub(super) fn connect_anonymously(&self) -> Result<Client, Failure> {
         self.client(Credential::None)
     }
 
-    /// The certificate of the cluster's authority, as PEM.
+    /// Returns the certificate of the cluster's CA in PEM.
     pub(super) fn authority(&self) -> Result<String, Failure> {
-        self.ca_text()?.ok_or_else(|| Failure::usage("no CA certificate is given").hint("add --ca FILE"))
+        self.ca_text()?.ok_or_else(|| Failure::usage("no CA certificate given").hint("add --ca FILE"))
     }
 
-    /// The CA certificates as PEM, if any are given.
+    /// Returns the CA certificates in PEM, if any are given.
     pub(super) fn ca_text(&self) -> Result<Option<String>, Failure> {
         match &self.ca {
             Some(path) => super::files::read_text(path, MAX_FILE_BYTES).map(Some),
@@ -161,33 +216,34 @@ impl ClientOptions {
         }
     }
 
-    /// Whether the credential is a token.
+    /// Returns true if `--token-file` is given.
     pub(super) const fn has_token(&self) -> bool {
         self.token_file.is_some()
     }
 
-    /// Whether nothing is to be changed.
+    /// Returns true if `--dry-run` is given.
     pub(super) const fn is_dry_run(&self) -> bool {
         self.dry_run
     }
 
-    /// Asks for confirmation, unless `yes` is set or nothing is to be changed.
+    /// Asks for confirmation, unless `yes` is set or this is a dry run.
     pub(super) fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
         ask::confirm(question, yes || self.dry_run)
     }
 
-    /// Asks only a person who works under a stored login: scripts never were asked, even on a terminal.
+    /// Asks for confirmation only under a stored login. Existing scripts pass credentials, and must not start to be
+    /// prompted when they run on a terminal.
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
         let is_stored = self.stored.is_some() && self.user.is_none() && self.token_file.is_none();
         self.confirm(question, yes || !is_stored || !ask::is_terminal())
     }
 
-    /// How long to try in total.
+    /// Returns the total timeout of a request.
     pub(super) const fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// These options, with the settings of an agent's file as defaults. The file's credentials are used only when these
+    /// Returns these options with the settings of an agent's file as defaults. The file's credentials are used only when these
     /// options have none.
     pub(super) fn with_defaults_from(&self, file: &AgentSettings) -> ClientOptions {
         let given = self.clone();
@@ -203,7 +259,7 @@ impl ClientOptions {
         }
     }
 
-    /// The files that the credential is read from; none if it is typed.
+    /// Returns the file that the credential is read from, if any.
     pub(super) fn credential_files(&self) -> Vec<PathBuf> {
         let files = self.token_file.iter().chain(&self.password_file).filter(|path| path.as_os_str() != "-");
         files.take(1).cloned().collect()
@@ -217,7 +273,7 @@ impl ClientOptions {
         self.stored.as_ref().map(|(_, stored)| stored)
     }
 
-    /// With another CA, another cluster may be at the same address.
+    /// Returns the context's token, unless `--ca` differs from its CA: another cluster may then be at the same address.
     fn stored_token(&self) -> Result<Option<Secret>, Failure> {
         let Some(Stored { token: Some(token), ca, .. }) = self.stored() else { return Ok(None) };
         let lines = |pem: &String| pem.split_whitespace().collect::<String>();
@@ -231,6 +287,7 @@ impl ClientOptions {
             nodes = self.stored().map_or_else(|| vec![DEFAULT_ADDR.to_owned()], |stored| stored.addr.clone());
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
+        super::times::set_cluster(&config);
         let client = Client::new(config)?;
         let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {
@@ -239,14 +296,14 @@ impl ClientOptions {
         })
     }
 
-    /// The CA certificates to verify the nodes' certificates with, in PEM.
+    /// Returns the content of the CA file, or else the context's CA.
     pub(super) fn ca_pem(&self) -> Result<Option<Vec<u8>>, Failure> {
         let read = |path: &PathBuf| super::files::read(path, MAX_FILE_BYTES);
         let stored = self.stored().and_then(|stored| stored.ca.clone()).map(String::into_bytes);
         Ok(self.ca.as_ref().map(read).transpose()?.or(stored))
     }
 
-    /// The token of `--token-file`, for callers that send it themselves.
+    /// Returns the token from `--token-file`, for callers that send it themselves.
     pub(super) fn bearer(&self) -> Result<Option<String>, Failure> {
         let token = self.token_file.as_deref().map(read_token).transpose()?;
         Ok(token.map(|token| token.expose().to_owned()))
@@ -269,14 +326,14 @@ impl ClientOptions {
                 Ok(Credential::Basic { user: user.clone(), password })
             }
             (None, Some(_)) => {
-                Err(Failure::usage("a password without a user").hint("add --user NAME or QUARTERMASTER_USER"))
+                Err(Failure::usage("--password-file requires a user").hint("add --user NAME or QUARTERMASTER_USER"))
             }
             (None, None) => Ok(self.stored_token()?.map_or(Credential::None, Credential::Bearer)),
         }
     }
 }
 
-/// The token in a file. No token has blanks, so those around it are an editor's.
+/// Reads a token from a file. Tokens contain no whitespace, so any around it was added by an editor.
 fn read_token(path: &Path) -> Result<Secret, Failure> {
     Ok(Secret::new(ask::read_secret(path, "token")?.expose().trim()))
 }

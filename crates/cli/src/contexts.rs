@@ -1,37 +1,47 @@
-//! The clusters that the user has signed in to, in a private file in the user's configuration directory.
+//! Stores the clusters that the user has signed in to, in a private file in the user's configuration directory.
 
 use std::collections::BTreeMap;
-use std::fs::{DirBuilder, File};
-use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::PathBuf;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown, lchown};
+use std::path::{Path, PathBuf};
 
 use quartermaster_client::types::Timestamp;
+use quartermaster_client::url_of;
+use quartermaster_replica::durable;
 use serde::{Deserialize, Serialize};
 
 use super::{Failure, files, toml_file};
 
+/// The variable that selects a context for one shell.
+pub(super) const CONTEXT_VARIABLE: &str = "QUARTERMASTER_CONTEXT";
+/// The variable that selects the nodes for one shell, whatever the context.
+pub(super) const ADDR_VARIABLE: &str = "QUARTERMASTER_ADDR";
+/// Maximum number of symbolic links to follow, as on Linux.
+const MAX_LINKS: usize = 40;
+
+/// The content of `contexts.toml`.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Contexts {
-    /// The name of the one in use.
+    /// The name of the context that is used unless a flag or variable selects another.
     pub(super) current: Option<String>,
     #[serde(default, rename = "contexts")]
     pub(super) by_name: BTreeMap<String, Stored>,
 }
 
-/// A cluster is its addresses and its CA: the token goes to no other.
+/// One context. Its token is only ever sent to these addresses, and only when this CA verifies them.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Stored {
-    /// As [`quartermaster_client::Client::nodes`] spells them.
+    /// The addresses, in the form that [`quartermaster_client::Client::nodes`] returns.
     pub(super) addr: Vec<String>,
     pub(super) user: String,
     /// Absent after `logout`.
     pub(super) token: Option<String>,
     pub(super) expires: Option<Timestamp>,
-    /// Whether the token is known to be in this file alone. Older versions do not say.
+    /// True if the token was never printed or written elsewhere. Versions before 0.4 did not record this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_private: bool,
-    /// In PEM; absent for the system's.
+    /// The CA certificates in PEM, or `None` to use the system's.
     pub(super) ca: Option<String>,
 }
 
@@ -42,48 +52,112 @@ impl std::fmt::Debug for Stored {
 }
 
 impl Stored {
+    /// Returns true if there is a token that has not expired.
+    pub(super) fn is_signed_in(&self) -> bool {
+        self.token.is_some() && self.expires.is_none_or(|end| end.millis() > super::now().0)
+    }
+
     pub(super) fn has_all(&self, nodes: &[String]) -> bool {
         nodes.iter().all(|node| self.addr.contains(node))
     }
 }
 
-/// The file's place, by the XDG Base Directory Specification: a relative or empty directory does not count.
+/// Returns the file's path. As the XDG Base Directory Specification requires, relative directories are ignored.
 fn path() -> Option<PathBuf> {
     let dir = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|dir| dir.is_absolute());
     let config = dir("XDG_CONFIG_HOME").or_else(|| Some(dir("HOME")?.join(".config")))?;
     Some(config.join("quartermaster").join("contexts.toml"))
 }
 
+/// Returns the value of an environment variable, unless it is unset or empty.
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
+}
+
+/// Returns true if a variable selects this shell's cluster, so that the current context does not.
+pub(super) fn is_shell_pinned() -> bool {
+    variable(CONTEXT_VARIABLE).or_else(|| variable(ADDR_VARIABLE)).is_some()
+}
+
+/// Returns the addresses in the form in which they are stored. The client reports invalid ones later.
+pub(super) fn normalize<'a>(nodes: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let nodes = nodes.into_iter().filter(|node| !node.trim().is_empty());
+    nodes.map(|node| url_of(node).unwrap_or_else(|_invalid| node.to_owned())).collect()
+}
+
+/// Returns the addresses in [`ADDR_VARIABLE`].
+pub(super) fn pinned_nodes() -> Vec<String> {
+    normalize(variable(ADDR_VARIABLE).unwrap_or_default().split(','))
+}
+
 impl Contexts {
-    /// None if there is no file, or it is another user's.
+    /// Reads the file. A missing file means no contexts.
     pub(super) fn read() -> Result<Contexts, Failure> {
-        let is_absent =
-            |kind| matches!(kind, ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied);
-        let Some(path) = path().filter(|path| !File::open(path).is_err_and(|error| is_absent(error.kind()))) else {
-            return Ok(Contexts::default());
-        };
+        // A service that runs with another user's HOME cannot see the directory at all, and has no contexts either.
+        let Some(path) = path().filter(|path| files::parent(path).is_dir()) else { return Ok(Contexts::default()) };
+        match File::open(&path) {
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Contexts::default()),
+            Err(error) => {
+                return Err(Failure::usage(format!("cannot read {}: {error}", path.display()))
+                    .hint("check the owner and permissions of the file and its directory"));
+            }
+        }
         // The parser's own message would quote the line, which may hold a token.
         toml::from_str(&toml_file::read(&path)?).map_err(|_quotes_the_line| {
-            Failure::usage(format!("{} is damaged", path.display())).hint("delete it, and run quartermaster login")
+            Failure::usage(format!("{} is damaged", path.display()))
+                .hint("repair it, or move it away and run `quartermaster login`")
         })
     }
 
-    /// Changes the file. Two commands at once take turns.
+    /// Changes the file, under a lock so that concurrent commands do not lose each other's changes.
     pub(super) fn change<T>(change: impl FnOnce(&mut Contexts) -> Result<T, Failure>) -> Result<T, Failure> {
-        let path = path().ok_or_else(|| Failure::usage("neither HOME nor XDG_CONFIG_HOME names a directory"))?;
+        let path =
+            path().ok_or_else(|| Failure::usage("neither HOME nor XDG_CONFIG_HOME is set to an absolute path"))?;
         let dir = files::parent(&path);
-        let lock = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
+        let lock = create_dir(dir).and_then(|()| File::open(dir));
         let lock = lock.map_err(|error| files::cannot_write(&path, &error))?;
-        // on a file system without locks, it goes without
+        // Some file systems do not support locks. Continue without one there.
         drop(lock.lock());
         let mut contexts = Contexts::read()?;
         let result = change(&mut contexts)?;
         let text = toml::to_string_pretty(&contexts).map_err(|error| Failure::failed(error.to_string()))?;
-        files::write_whole(&path, text.as_bytes()).map(|()| result)
+        replace(&path, &text).map_err(|error| files::cannot_write(&path, &error))?;
+        Ok(result)
     }
 
-    /// The context for these nodes: the current one if it has them all, or else another that has. Without nodes, the
-    /// current one.
+    /// Returns the context that commands use in this shell when no flag selects one.
+    pub(super) fn in_effect(&self) -> Option<&String> {
+        let nodes = pinned_nodes();
+        let Some(name) = variable(CONTEXT_VARIABLE) else { return self.name_for(&nodes) };
+        self.by_name.get_key_value(&name).filter(|(_, stored)| stored.has_all(&nodes)).map(|(name, _)| name)
+    }
+
+    /// Returns a warning for each variable that overrides context `name`, or a part of it, in this shell.
+    pub(super) fn override_warnings(&self, name: &str) -> Vec<String> {
+        let Some(stored) = self.by_name.get(name) else { return Vec::new() };
+        let candidates = [
+            (CONTEXT_VARIABLE, "", variable(CONTEXT_VARIABLE).is_some_and(|pinned| pinned != name)),
+            (ADDR_VARIABLE, "", !stored.has_all(&pinned_nodes())),
+            ("QUARTERMASTER_TOKEN_FILE", "the login of ", true),
+            (
+                "QUARTERMASTER_USER",
+                "the login of ",
+                variable("QUARTERMASTER_USER").is_some_and(|user| user != stored.user),
+            ),
+        ];
+        let warning = |(key, part, differs): (&str, &str, bool)| {
+            let value = variable(key).filter(|_| differs)?;
+            // The value may be a token that was given instead of its file.
+            let setting = if part.is_empty() { format!("{key}={value}") } else { key.to_owned() };
+            Some(format!(
+                "warning: {setting} overrides {part}context {name} in this shell; run `unset {key}` to use it"
+            ))
+        };
+        candidates.into_iter().filter_map(warning).collect()
+    }
+
+    /// Returns a context that has all of `nodes`, preferring the current one. Without nodes, returns the current one.
     pub(super) fn name_for(&self, nodes: &[String]) -> Option<&String> {
         let others = self.by_name.keys().filter(|_| !nodes.is_empty());
         self.current.iter().chain(others).find(|name| self.by_name.get(*name).is_some_and(|one| one.has_all(nodes)))
@@ -91,5 +165,49 @@ impl Contexts {
 }
 
 pub(super) fn missing(name: &str) -> Failure {
-    Failure::not_found(format!("no such context: {name}")).hint("see quartermaster context list")
+    let failure = Failure::not_found(format!("context {name} not found"));
+    if variable(CONTEXT_VARIABLE).is_some_and(|pinned| pinned == name) {
+        return failure
+            .hint(format!("{CONTEXT_VARIABLE} selects it: unset the variable, or see quartermaster context list"));
+    }
+    failure.hint("see quartermaster context list")
+}
+
+/// Returns the owner and group of `dir` if it belongs to the user who runs this command through `sudo`. New files in it
+/// must belong to that user, who could otherwise no longer sign in.
+fn sudo_owner(dir: &Path) -> Option<(u32, u32)> {
+    let dir = fs::metadata(dir).ok()?;
+    (rustix::process::geteuid().is_root() && variable("SUDO_UID")?.parse() == Ok(dir.uid()))
+        .then(|| (dir.uid(), dir.gid()))
+}
+
+/// Creates a private directory and its missing parents.
+fn create_dir(dir: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    for dir in missing.into_iter().rev() {
+        if let Some((user, group)) = sudo_owner(files::parent(dir)) {
+            lchown(dir, Some(user), Some(group))?;
+        }
+    }
+    Ok(())
+}
+
+/// Atomically replaces a private file, keeping its owner. If `path` is a symbolic link, its target is replaced.
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    // `canonicalize` would fail for a link whose target does not exist yet.
+    let follow = |link: &PathBuf| Some(files::parent(link).join(fs::read_link(link).ok()?));
+    let target = std::iter::successors(Some(path.to_owned()), follow).take(MAX_LINKS + 1).last().unwrap_or_default();
+    let owner = fs::metadata(&target).map(|old| (old.uid(), old.gid())).ok();
+    let owner = owner.or_else(|| sudo_owner(files::parent(&target)));
+    let new = target.with_added_extension("new");
+    // An interrupted command may have left one behind. If it cannot be removed, `create_new` reports that.
+    drop(fs::remove_file(&new));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(durable::PRIVATE).open(&new)?;
+    if let Some((user, group)) = owner.filter(|(user, _)| *user != rustix::process::geteuid().as_raw()) {
+        fchown(&file, Some(user), Some(group))?;
+    }
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    durable::rename(&new, &target)
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use quartermaster_agent::AgentError;
 use quartermaster_api::api::refusal_messages::for_people;
 use quartermaster_api::auth::password::PasswordError;
-use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of};
+use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of, port_of};
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
 use quartermaster_replica::identity::IdentityError;
@@ -98,11 +98,24 @@ pub struct Failure {
     pub(super) tried: Vec<Attempt>,
     /// Advice on how to resolve the error.
     pub(super) hint: Option<String>,
+    /// Set while the hint is a generic one, which `ClientOptions::explain` can adapt to the options that were given.
+    pub(super) cause: Option<Cause>,
+}
+
+/// The kinds of failure for which the right hint depends on the client options.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// No node accepted a connection.
+    Unreachable,
+    /// A node's certificate is not signed by a trusted CA.
+    Untrusted,
+    /// The credentials are missing or invalid.
+    Unauthenticated,
 }
 
 impl Failure {
     pub(super) fn new(exit: Exit, message: impl Into<String>) -> Failure {
-        Failure { exit, message: message.into(), tried: Vec::new(), hint: None }
+        Failure { exit, message: message.into(), tried: Vec::new(), hint: None, cause: None }
     }
 
     pub(super) fn failed(message: impl Into<String>) -> Failure {
@@ -143,6 +156,7 @@ impl Failure {
 
     pub(super) fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hint = Some(hint.into());
+        self.cause = None;
         self
     }
 }
@@ -167,9 +181,14 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         let tried = error.tried().to_vec();
         let message = for_people(error.refusal(), &error.to_string());
+        let mut cause = matches!(error, ClientError::Refused { status: 401, .. }).then_some(Cause::Unauthenticated);
         let (exit, hint) = match error {
             ClientError::Config(_) => (Exit::Usage, None),
-            ClientError::NoNode { tried } => (Exit::NoNode, Some(unreachable_hint(&tried))),
+            ClientError::NoNode { tried } => {
+                let hint;
+                (cause, hint) = diagnose(&tried);
+                (Exit::NoNode, Some(hint))
+            }
             ClientError::NotServed { retry_after: Some(wait), .. } => {
                 (Exit::Unhealthy, Some(format!("try again in {} s", wait.as_secs())))
             }
@@ -191,31 +210,41 @@ impl From<ClientError> for Failure {
                 (Exit::Failed, Some("check that --addr is a node's API address: quartermaster health livez".to_owned()))
             }
         };
-        Failure { exit, message, tried, hint }
+        Failure { exit, message, tried, hint, cause }
     }
 }
 
-fn unreachable_hint(tried: &[Attempt]) -> String {
+/// Returns the cause and the hint for attempts that all failed to connect.
+fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     let find = |kind| tried.iter().find(|attempt| attempt.kind() == kind);
+    let host = |attempt: &Attempt| host_of(&attempt.node).unwrap_or_else(|_invalid| attempt.node.clone());
+    let has_web_port = |attempt: &&Attempt| matches!(port_of(&attempt.node), Ok(80 | 443));
     let hint = if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
-        let host = host_of(&attempt.node).unwrap_or_else(|_no_url| attempt.node.clone());
-        return format!(
-            "the node's certificate has no name {host}: use one that it has, or renew it by `quartermaster cluster \
-             cert … --host {host}`"
-        );
+        let host = host(attempt);
+        format!(
+            "the node's certificate is not valid for {host}: use a name that it lists, or renew it with \
+             `quartermaster cluster prepare --host {host} NODE`"
+        )
     } else if find(AttemptKind::CertificateExpired).is_some() {
         "the node's certificate has expired, or this machine's clock is ahead: check `date`, then renew the certificate \
-         by `quartermaster cluster cert`"
+         with `quartermaster cluster cert`"
+            .to_owned()
     } else if find(AttemptKind::CertificateNotYetValid).is_some() {
-        "the node's certificate is not valid yet: this machine's clock is behind, check `date`"
+        "the node's certificate is not valid yet, so this machine's clock may be behind: check `date`".to_owned()
     } else if find(AttemptKind::CertificateUntrusted).is_some() {
-        "name the cluster's CA: --ca ca.pem, or QUARTERMASTER_CA"
-    } else if find(AttemptKind::NotTls).is_some() {
-        "that node speaks plain HTTP: use http:// in --addr"
+        return (Some(Cause::Untrusted), "give the cluster's CA with --ca ca.pem or QUARTERMASTER_CA".to_owned());
+    } else if let Some(attempt) = find(AttemptKind::NotTls) {
+        format!("that port speaks plain HTTP: use --addr {}", attempt.node.replacen("https://", "http://", 1))
+    } else if let Some(attempt) = tried.iter().find(has_web_port) {
+        let host = host(attempt);
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        format!("nodes listen on port 8089 by default: try --addr https://{host}:8089")
     } else {
-        "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL"
+        let hint =
+            "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL";
+        return (Some(Cause::Unreachable), hint.to_owned());
     };
-    hint.to_owned()
+    (None, hint)
 }
 
 impl From<ConfigError> for Failure {
@@ -302,10 +331,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_fault_of_a_certificate_has_a_hint_of_its_own() {
+    fn each_connection_error_has_its_own_hint() {
         let hint = |why: &str| {
             let attempt = Attempt { node: "https://n9.example:8089".to_owned(), why: why.to_owned() };
-            unreachable_hint(&[attempt])
+            diagnose(&[attempt]).1
         };
         let name = "invalid peer certificate: certificate not valid for name \"n9.example\"; certificate is only valid \
                     for DnsName(\"n1.example\")";
@@ -315,5 +344,11 @@ mod tests {
         );
         assert!(hint("invalid peer certificate: certificate not valid yet: verification time 1").contains("behind"));
         assert!(hint("invalid peer certificate: UnknownIssuer").contains("--ca"));
+        for (node, suggested) in
+            [("https://n9.example", "https://n9.example:8089"), ("https://[::1]", "https://[::1]:8089")]
+        {
+            let (_, hint) = diagnose(&[Attempt { node: node.to_owned(), why: "connection refused".to_owned() }]);
+            assert!(hint.ends_with(&format!("--addr {suggested}")), "{hint}");
+        }
     }
 }

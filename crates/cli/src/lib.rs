@@ -53,6 +53,7 @@ mod source;
 mod stack;
 mod status;
 mod times;
+mod tips;
 mod token;
 mod toml_file;
 mod usage;
@@ -265,7 +266,8 @@ impl Cli {
     /// Parses the program's arguments and runs the command. `serve` makes `manual` available in the console.
     #[must_use]
     pub fn main(manual: Manual) -> ExitCode {
-        let cli = match Cli::try_parse() {
+        let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into()).collect();
+        let cli = match Cli::try_parse().map_err(|error| tips::correct(error, &arguments)) {
             Ok(cli) => cli,
             Err(error) if is_help(&error) => {
                 let help = help::for_terminal().try_get_matches().err().unwrap_or(error);

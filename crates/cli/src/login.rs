@@ -7,7 +7,7 @@ use quartermaster_api::health::with_name;
 use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Secret};
 use serde_json::{Value, json};
 
-use super::contexts::{Contexts, Stored, missing};
+use super::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};
 use super::print::{Field, Kind};
 use super::{Context, Failure, new_credential, now, token};
 
@@ -20,8 +20,17 @@ Examples:
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
   quartermaster context use test
 
-Addresses, CA and token go to ~/.config/quartermaster/contexts.toml. A pipe also gets the token.
-The token that is replaced is revoked, unless it was printed or written to a file.";
+The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
+not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
+written to a file.";
+
+const CONTEXT_EXAMPLES: &str = "\
+Examples:
+  quartermaster context list
+  quartermaster context use test
+  quartermaster context delete test
+
+QUARTERMASTER_CONTEXT and QUARTERMASTER_ADDR override the current context in the shell that sets them.";
 
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
@@ -31,19 +40,20 @@ pub(super) struct Login {
 }
 
 #[derive(Debug, Subcommand)]
+#[command(before_help = CONTEXT_EXAMPLES)]
 pub(super) enum ContextCommand {
     /// List the clusters that you have signed in to
     #[command(visible_alias = "ls")]
     List,
-    /// Use this one from now on
+    /// Switch to a context
     Use {
-        /// Its name
+        /// Context name
         name: String,
     },
-    /// Forget one; its token stays valid unless you log out first
+    /// Delete a context; its token stays valid unless you log out first
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Context name
         name: String,
     },
 }
@@ -59,37 +69,42 @@ const COLUMNS: [Field; 6] = [
 
 impl Login {
     pub(super) async fn run(mut self, context: &Context) -> Result<(), Failure> {
-        let client = context.client.for_login()?.connect()?;
-        let user = client.whoami().await?.username;
+        if !context.client.has_secret_file() {
+            check_reachable(context).await.map_err(|failure| context.client.explain(failure))?;
+        }
+        let options = context.client.for_login()?;
+        let client = options.connect()?;
+        let user = client.whoami().await.map_err(|error| options.explain(error.into()))?.username;
         if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
             return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
         }
         if self.token.label.is_empty() {
             LABEL.clone_into(&mut self.token.label);
         }
-        // Asked first, so that an interrupt cannot come between the new token and its file. A user who only takes seats
-        // may not ask.
+        // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
+        // because a user who only takes seats may not read the cluster.
         let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
         let ca = context.client.ca_text()?;
         let made = self.token.request(context, &client).await?;
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
         let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
         let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, is_private };
-        // It is shown before it is stored, so that a failure leaves the previous login as it was.
+        // The token is printed before it is stored, so that a failure leaves the previous login as it was.
         let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
         let is_unread = shown == Err(Failure::broken_pipe());
         if !is_unread && let Err(failure) = shown {
             return Err(new_credential::revoke_token(&client, id, failure).await);
         }
         match store(context, login, cluster) {
-            Ok((name, replaced)) => {
-                context.out.say(&format!("signed in as {user}; now using context {name}"));
+            Ok((mut lines, replaced)) => {
+                lines[0].insert_str(0, &format!("signed in as {user}; "));
+                lines.iter().for_each(|line| context.out.say(line));
                 revoke_replaced(context, replaced).await;
                 Ok(())
             }
             Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
             Err(failure) => {
-                context.out.say(&format!("warning: the login is not stored: {}", failure.message));
+                context.out.say(&format!("warning: the login was not stored: {}", failure.message));
                 let Some(made) = unshown else { return Ok(()) };
                 self.token.hand_over(context, &client, made).await
             }
@@ -97,8 +112,20 @@ impl Login {
     }
 }
 
-/// Stores a login as the current context. Returns its name, and the login that it replaces.
-fn store(context: &Context, mut login: Stored, cluster: Option<String>) -> Result<(String, Option<Stored>), Failure> {
+/// Checks that a node responds, so that nobody types a password only to learn that the address is wrong.
+async fn check_reachable(context: &Context) -> Result<(), Failure> {
+    match context.client.connect_anonymously()?.whoami().await {
+        Err(error) if !error.is_denied() => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Stores a login. Returns the lines to tell the user, and the login that it replaces.
+fn store(
+    context: &Context,
+    mut login: Stored,
+    cluster: Option<String>,
+) -> Result<(Vec<String>, Option<Stored>), Failure> {
     let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
     let cluster = cluster.unwrap_or_else(|| host.clone());
     Contexts::change(|contexts| {
@@ -109,19 +136,33 @@ fn store(context: &Context, mut login: Stored, cluster: Option<String>) -> Resul
             None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
             None => format!("{cluster}@{host}"),
         };
-        // a login at one of its nodes forgets no other
+        // Signing in at one of a context's nodes keeps the addresses of the others.
         let before = contexts.by_name.get(&name).filter(|before| before.has_all(&login.addr) && before.ca == login.ca);
         if let Some(before) = before {
             login.addr.clone_from(&before.addr);
         }
         let replaced = contexts.by_name.insert(name.clone(), login);
-        contexts.current = Some(name.clone());
-        Ok((name, replaced))
+        // A shell that has selected its own cluster must not redirect the commands of all other shells.
+        let summary = match contexts.current.as_ref().filter(|current| is_shell_pinned() && **current != name) {
+            Some(current) => format!("saved as context {name}; other shells still use context {current}"),
+            None => switch(contexts, &name),
+        };
+        Ok(([vec![summary], contexts.override_warnings(&name)].concat(), replaced))
     })
 }
 
-/// Revokes the token of a replaced login, unless a script may have a copy. It goes only to the addresses that it was
-/// stored with, which may be those of another cluster.
+/// Makes `name` the current context, and returns a message that says so.
+fn switch(contexts: &mut Contexts, name: &str) -> String {
+    contexts.current = Some(name.to_owned());
+    if contexts.in_effect().is_some_and(|used| used == name) {
+        format!("now using context {name}")
+    } else {
+        format!("other shells now use context {name}, but this shell does not")
+    }
+}
+
+/// Revokes the token of a replaced login, unless a script may have a copy. The request goes only to the token's
+/// own addresses, which may be those of another cluster.
 async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     const SEE: &str = "see quartermaster token list";
     let Some(Stored { addr, token: Some(token), expires, ca, is_private, .. }) = replaced else { return };
@@ -139,12 +180,12 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
         ..ClientConfig::default()
     };
     match async { revoke_own(&Client::new(config)?).await }.await {
-        Ok(()) => context.out.say("the previous token is revoked"),
-        Err(error) => context.out.say(&format!("warning: the previous token could not be revoked: {error}; {SEE}")),
+        Ok(()) => context.out.say("the previous token was revoked"),
+        Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),
     }
 }
 
-/// Revokes the token that a client signs in with. One that is refused counts as revoked.
+/// Revokes the token that a client signs in with. A token that is rejected already counts as revoked.
 async fn revoke_own(client: &Client) -> Result<(), ClientError> {
     match client.logout().await {
         Ok(()) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
@@ -155,13 +196,16 @@ async fn revoke_own(client: &Client) -> Result<(), ClientError> {
 /// Revokes the stored token, and removes it. Addresses and CA stay for the next login.
 pub(super) async fn logout(context: &Context) -> Result<(), Failure> {
     let Some((name, client)) = context.client.stored_login()? else {
+        // With --addr, an unreadable file was only a warning so far. It may hold a valid token.
+        Contexts::read()?;
         context.out.say("you are not signed in");
         return Ok(());
     };
     revoke_own(&client).await.map_err(|error| {
         let forget = with_name("context delete", &name, "");
-        Failure::from(error)
-            .hint(format!("the token is still valid: try again, or only forget it: quartermaster {forget}"))
+        Failure::from(error).hint(format!(
+            "the token is still valid: try again, or delete the context without revoking it: quartermaster {forget}"
+        ))
     })?;
     Contexts::change(|contexts| {
         contexts.by_name.entry(name.clone()).and_modify(|stored| (stored.token, stored.expires) = (None, None));
@@ -177,27 +221,33 @@ impl ContextCommand {
             ContextCommand::List => return list(context),
             ContextCommand::Use { name } => Contexts::change(|contexts| {
                 contexts.by_name.get(&name).ok_or_else(|| missing(&name))?;
-                Ok(format!("now using context {}", contexts.current.insert(name)))
+                Ok([vec![switch(contexts, &name)], contexts.override_warnings(&name)].concat())
             }),
             ContextCommand::Delete { name } => Contexts::change(|contexts| {
-                contexts.by_name.remove(&name).ok_or_else(|| missing(&name))?;
+                let deleted = contexts.by_name.remove(&name).ok_or_else(|| missing(&name))?;
                 contexts.current.take_if(|current| *current == name);
-                Ok(format!("deleted context {name}"))
+                let note =
+                    if deleted.is_signed_in() { "; its token stays valid until it expires or is revoked" } else { "" };
+                Ok(vec![format!("deleted context {name}{note}")])
             }),
         };
-        done.map(|message| context.out.say(&message))
+        done.map(|lines| lines.iter().for_each(|line| context.out.say(line)))
     }
 }
 
 fn list(context: &Context) -> Result<(), Failure> {
-    let Contexts { current, by_name } = Contexts::read()?;
-    if by_name.is_empty() {
-        context.out.say("no context yet: quartermaster login --addr URL --ca FILE");
+    let contexts = Contexts::read()?;
+    if contexts.by_name.is_empty() {
+        context.out.say("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
     }
-    let row = |(name, Stored { addr, user, token, expires, .. }): (String, Stored)| {
-        let signed_in = token.is_some() && expires.is_none_or(|end| end.millis() > now().0);
-        let current = current.as_ref() == Some(&name);
-        json!({ "current": current, "name": name, "user": user, "signed_in": signed_in, "expires": expires, "addr": addr })
+    let row = |(name, stored): (&String, &Stored)| {
+        let Stored { addr, user, expires, .. } = stored;
+        let current = contexts.in_effect() == Some(name);
+        json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr })
     };
-    context.out.list(&json!({ "items": by_name.into_iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)
+    context.out.list(&json!({ "items": contexts.by_name.iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)?;
+    if let Some(name) = contexts.current.clone().or_else(|| variable(CONTEXT_VARIABLE)) {
+        contexts.override_warnings(&name).iter().for_each(|warning| super::print::say(warning));
+    }
+    Ok(())
 }

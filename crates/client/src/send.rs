@@ -274,6 +274,13 @@ impl Tries {
     }
 }
 
+/// Returns the body if it is one short line of plain text, such as a node's response to plain HTTP on its TLS port.
+fn plain_message(body: &[u8]) -> Option<&str> {
+    const MAX_BYTES: usize = 200;
+    let text = std::str::from_utf8(body).ok()?.trim();
+    (text.len() <= MAX_BYTES && !text.starts_with(['<', '{']) && !text.contains(char::is_control)).then_some(text)
+}
+
 /// Interprets a complete response that is not a success.
 fn interpret_error(
     node: String,
@@ -286,7 +293,12 @@ fn interpret_error(
     struct Shape {
         error: ApiError,
     }
-    let error = serde_json::from_slice::<Shape>(body).map(|shape| shape.error).unwrap_or_default();
+    let error = match serde_json::from_slice::<Shape>(body) {
+        Ok(shape) => shape.error,
+        Err(_not_json) => {
+            ApiError { message: plain_message(body).unwrap_or_default().to_owned(), ..ApiError::default() }
+        }
+    };
     if matches!(status, 502..=504) {
         let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
         return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };

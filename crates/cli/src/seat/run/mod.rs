@@ -142,7 +142,7 @@ impl Run {
         let result = self.run_role(context);
         messages::flush();
         let outcome = result.unwrap_or_else(|error| {
-            error.failure.print();
+            context.client.explain(error.failure).print();
             Outcome::Exited(error.code)
         });
         if outcome == Outcome::Interrupted {

@@ -1,0 +1,73 @@
+//! Corrects the tips that clap prints for an unknown flag.
+//!
+//! clap suggests the flag with the most similar spelling, whatever it does: for `--add-slave` that is `--no-slaves`, which
+//! empties the pool. People paste tips, so a tip must never name a destructive flag.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// Flags that delete something, lift a restriction, skip a confirmation, or cannot be undone.
+const DESTRUCTIVE: [&str; 14] = [
+    "--accept",
+    "--allow-all",
+    "--any-slave",
+    "--deny-nobody",
+    "--disable",
+    "--end-tokens",
+    "--even-borrowed",
+    "--finalize",
+    "--gone",
+    "--new-ca",
+    "--prune",
+    "--replace",
+    "--series",
+    "--yes",
+];
+/// Prefixes of further such flags.
+const DESTRUCTIVE_PREFIXES: [&str; 6] = ["--clear", "--delete", "--force", "--forget", "--no-", "--remove"];
+
+/// Returns `error` with a better tip, or without a harmful one. `arguments` is the command line.
+pub(super) fn correct(mut error: clap::Error, arguments: &[String]) -> clap::Error {
+    let (ErrorKind::UnknownArgument, Some(ContextValue::String(flag))) =
+        (error.kind(), error.get(ContextKind::InvalidArg))
+    else {
+        return error;
+    };
+    let known = known_mistake(flag, arguments);
+    let mut tips = [ContextKind::SuggestedArg, ContextKind::Suggested].into_iter().filter_map(|kind| error.get(kind));
+    if known.is_some() || tips.any(|tip| tip.to_string().split([' ', '\'']).any(is_destructive)) {
+        // The usage line includes the suggested flag too.
+        for kind in [ContextKind::SuggestedArg, ContextKind::Suggested, ContextKind::Usage] {
+            error.remove(kind);
+        }
+    }
+    if let Some(tip) = known {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+fn is_destructive(flag: &str) -> bool {
+    DESTRUCTIVE.contains(&flag) || DESTRUCTIVE_PREFIXES.iter().any(|prefix| flag.starts_with(prefix))
+}
+
+/// Returns the tip for a flag that people expect from other tools.
+fn known_mistake(flag: &str, arguments: &[String]) -> Option<String> {
+    let is_pool_edit = arguments.windows(2).any(|pair| pair == ["pool", "edit"]);
+    match flag {
+        "--json" => Some("for JSON output, use '-o json'".to_owned()),
+        "--csv" => Some("for CSV output, use '-o csv'".to_owned()),
+        "--format" => Some("to choose the output format, use '-o table', '-o json' or '-o csv'".to_owned()),
+        "--add" | "--add-slave" | "--add-slaves" if is_pool_edit => {
+            let slave = value_of(flag, arguments).map_or("SLAVE".into(), quartermaster_types::text::escape_controls);
+            Some(format!("to add a slave, use '--slave {slave} --append'"))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the value of `flag`, whether it was given as `--flag VALUE` or `--flag=VALUE`.
+fn value_of<'a>(flag: &str, arguments: &'a [String]) -> Option<&'a str> {
+    let separate = arguments.windows(2).find(|pair| pair[0] == flag && !pair[1].starts_with('-'));
+    let joined = || arguments.iter().find_map(|argument| argument.strip_prefix(flag)?.strip_prefix('='));
+    separate.map(|pair| pair[1].as_str()).or_else(joined)
+}
