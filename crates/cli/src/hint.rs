@@ -19,7 +19,12 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
     let text = |name: &str| error.numbers[name].as_str().unwrap_or_default();
     match error.code.as_str() {
         "not_found" => Some(describe_not_found(text("what"), text("name")).cli_hint()),
-        "membership" => Some("see the members and their versions: quartermaster cluster members".to_owned()),
+        "membership" => match text("reason") {
+            "" => Some("see the members and their versions: quartermaster cluster members".to_owned()),
+            "needs_upgrade" => Some("see the progress of the upgrade: quartermaster cluster upgrade".to_owned()),
+            "clocks_disagree" => Some("compare the nodes' clocks: quartermaster cluster time".to_owned()),
+            _ => error.hint.clone(),
+        },
         "license_key_unknown" | "license_key_distrusted" => {
             error.hint.as_ref().map(|hint| format!("{hint}: quartermaster key list"))
         }
@@ -43,6 +48,15 @@ mod tests {
         assert_eq!(hint(404, "not_found", json!({"what": "pool"})), "see the list of pools: quartermaster pool list");
         assert_eq!(hint(404, "no_such_role", json!({"name": "x"})), "see the list of roles: quartermaster role list");
         assert_eq!(hint(401, "unauthenticated", json!({})), LOGIN);
+    }
+
+    #[test]
+    fn membership_errors_have_a_hint_for_each_reason() {
+        let reason = |reason| hint(409, "membership", json!({"reason": reason}));
+        assert!(hint(409, "membership", json!({})).ends_with("cluster members"));
+        assert!(reason("needs_upgrade").ends_with("cluster upgrade"));
+        assert!(reason("clocks_disagree").ends_with("cluster time"));
+        assert_eq!(reason("no_certificate"), "the node's hint");
     }
 
     #[test]

@@ -67,7 +67,8 @@ pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
 /// # Errors
 /// Fails if no majority agrees.
 pub(crate) fn right_time(shared: &Shared, members: &[MemberStatus]) -> Result<SetTime, Unavailable> {
-    let ahead = clocks_ahead_ms(members).ok_or_else(|| Unavailable::Membership(disagreement(shared.node, members)))?;
+    let ahead =
+        clocks_ahead_ms(members).ok_or_else(|| Unavailable::ClocksDisagree(disagreement(shared.node, members)))?;
     // Compute relative to this node's wall clock, because cluster time may have been set since the last poll.
     let own = own_ahead(shared.node, members).unwrap_or_default();
     let to = Moment(clock::wall().0.saturating_add_signed(ahead.saturating_sub(own)));

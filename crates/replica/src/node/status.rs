@@ -63,7 +63,7 @@ impl Status {
                 Unavailable::Membership(format!("node {name} has not responded recently: bring it back or remove it"))
             })?;
             if build.newest_rules <= current && newest_known > current {
-                return Err(Unavailable::Membership(format!(
+                return Err(Unavailable::NeedsUpgrade(format!(
                     "node {name} runs {}, which does not support newer rules: upgrade it first",
                     build.version
                 )));

@@ -45,6 +45,15 @@ pub enum Unavailable {
     /// The requested membership change is not possible.
     #[error("{0}")]
     Membership(String),
+    /// The request needs newer rules than those that are active, or than a member supports.
+    #[error("{0}")]
+    NeedsUpgrade(String),
+    /// The response must be signed, but the node has no certificate.
+    #[error("this node has no certificate to sign with")]
+    NoCertificate,
+    /// Cluster time cannot be set, because no majority of the nodes has the same time.
+    #[error("{0}")]
+    ClocksDisagree(String),
 }
 
 impl Unavailable {

@@ -294,6 +294,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
             format!("{message}; check whether it took effect before retrying"),
         ),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "content_too_long_exception", message),
-        Unavailable::Membership(_) => error(StatusCode::CONFLICT, "illegal_state_exception", message),
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => error(StatusCode::CONFLICT, "illegal_state_exception", message),
     }
 }

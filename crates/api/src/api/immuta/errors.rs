@@ -136,6 +136,9 @@ fn unavailable(unavailable: &Unavailable) -> Response {
         Unavailable::TooLarge { most, .. } => {
             boom(StatusCode::PAYLOAD_TOO_LARGE, format!("Payload content length greater than maximum allowed: {most}"))
         }
-        Unavailable::Membership(_) => boom(StatusCode::CONFLICT, unavailable.to_string()),
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => boom(StatusCode::CONFLICT, unavailable.to_string()),
     }
 }

@@ -275,5 +275,16 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
             message,
             "see GET /api/v1/cluster for the members and their roles",
         ),
+        // Released clients know these three by the code `membership`, so a `reason` tells them apart.
+        Unavailable::NeedsUpgrade(_) => {
+            describe(StatusCode::CONFLICT, "membership", message, "see GET /api/v1/cluster for each node's version")
+                .numbers(json!({"reason": "needs_upgrade"}))
+        }
+        Unavailable::NoCertificate => describe(StatusCode::CONFLICT, "membership", message, "try another node")
+            .numbers(json!({"reason": "no_certificate"})),
+        Unavailable::ClocksDisagree(_) => {
+            describe(StatusCode::CONFLICT, "membership", message, "correct the nodes' clocks, then try again")
+                .numbers(json!({"reason": "clocks_disagree"}))
+        }
     }
 }

@@ -196,6 +196,9 @@ fn unavailable(unavailable: &Unavailable) -> Response {
         }
         Unavailable::Unknown => busy(StatusCode::GATEWAY_TIMEOUT),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "FILE_TOO_LARGE", unavailable.to_string()),
-        Unavailable::Membership(_) => error(StatusCode::CONFLICT, "INVALID_ARGUMENT", unavailable.to_string()),
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => error(StatusCode::CONFLICT, "INVALID_ARGUMENT", unavailable.to_string()),
     }
 }

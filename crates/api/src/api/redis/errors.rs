@@ -172,6 +172,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: check the license before retrying")),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message),
-        Unavailable::Membership(_) => error(StatusCode::CONFLICT, "membership", message),
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => error(StatusCode::CONFLICT, "membership", message),
     }
 }

@@ -221,6 +221,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         }
         Unavailable::Unknown => ErrorBody { not_done: false, ..error(StatusCode::GATEWAY_TIMEOUT, message) },
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),
-        Unavailable::Membership(_) => error(StatusCode::CONFLICT, message),
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => error(StatusCode::CONFLICT, message),
     }
 }

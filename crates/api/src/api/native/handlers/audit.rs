@@ -119,8 +119,7 @@ fn scope(call: &Call) -> Result<Scope> {
 
 /// Returns the node's signer for a statement dated `at` (Unix seconds).
 pub(super) fn signer(context: &Context, at: u64) -> Result<Arc<Signer>> {
-    let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned());
-    context.signer.as_ref().ok_or_else(keyless)?.at(at).map_err(failed)
+    context.signer.as_ref().ok_or(Unavailable::NoCertificate)?.at(at).map_err(failed)
 }
 
 pub(super) fn failed(why: impl ToString) -> ApiError {
