@@ -62,11 +62,8 @@ impl Stored {
     }
 }
 
-/// Returns the file's path. As the XDG Base Directory Specification requires, relative directories are ignored.
 fn path() -> Option<PathBuf> {
-    let dir = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|dir| dir.is_absolute());
-    let config = dir("XDG_CONFIG_HOME").or_else(|| Some(dir("HOME")?.join(".config")))?;
-    Some(config.join("quartermaster").join("contexts.toml"))
+    Some(files::config_dir()?.join("contexts.toml"))
 }
 
 /// Returns the value of an environment variable, unless it is unset or empty.

@@ -68,7 +68,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, SetupError> {
 }
 
 /// Makes the entries of a directory durable.
-pub(super) fn sync(dir: &Path) -> Result<(), SetupError> {
+pub fn sync(dir: &Path) -> Result<(), SetupError> {
     durable::sync_dir(dir).map_err(|source| SetupError::Sync { path: dir.to_owned(), source })
 }
 
