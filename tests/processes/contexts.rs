@@ -109,7 +109,7 @@ fn one_login_serves_all_commands_until_the_logout() {
 }
 
 #[test]
-fn a_stored_token_goes_to_no_other_address_and_under_no_other_ca() {
+fn a_stored_token_is_sent_only_to_its_addresses_and_ca() {
     let cluster = Cluster::start(1);
     let home = &cluster.path("home");
     json(home, &format!("{} --context own", login(&cluster)));
@@ -131,7 +131,7 @@ fn a_stored_token_goes_to_no_other_address_and_under_no_other_ca() {
 }
 
 #[test]
-fn a_script_gets_its_token_without_a_home_to_write_to() {
+fn login_prints_its_token_without_a_writable_home() {
     let cluster = Cluster::start(1);
     for home in [&cluster.path("password"), Path::new("")] {
         let output = run(home, &login(&cluster));

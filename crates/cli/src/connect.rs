@@ -288,6 +288,7 @@ impl ClientOptions {
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
         super::times::set_cluster(&config);
+        super::times::set_cluster(&config);
         let client = Client::new(config)?;
         let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {

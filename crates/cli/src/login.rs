@@ -14,6 +14,12 @@ use super::{Context, Failure, new_credential, now, token};
 /// The label of a login's token, unless `--label` gives another.
 const LABEL: &str = "login";
 
+const CONTEXT_EXAMPLES: &str = "\
+Examples:
+  quartermaster context list
+  quartermaster context use test
+  quartermaster context delete test";
+
 const EXAMPLES: &str = "\
 Examples:
   quartermaster login --addr https://n1:8089,https://n2:8089 --ca ca.pem --user admin
@@ -41,6 +47,7 @@ pub(super) struct Login {
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = CONTEXT_EXAMPLES)]
+#[command(after_help = CONTEXT_EXAMPLES)]
 pub(super) enum ContextCommand {
     /// List the clusters that you have signed in to
     #[command(visible_alias = "ls")]
@@ -63,7 +70,7 @@ const COLUMNS: [Field; 6] = [
     ("NAME", "/name", Kind::Plain),
     ("USER", "/user", Kind::Plain),
     ("SIGNED IN", "/signed_in", Kind::Plain),
-    ("UNTIL", "/expires", Kind::Plain),
+    ("UNTIL", "/expires", Kind::Time),
     ("ADDRESSES", "/addr", Kind::Plain),
 ];
 

@@ -51,7 +51,7 @@ pub(super) struct Create {
     /// Prevent the token from creating tokens, passwords, users and tickets; it can still take seats
     #[arg(long)]
     restricted: bool,
-    /// User who owns the token [default: you]
+    /// Account that owns the token [default: yours]
     #[arg(long = "of", value_name = "NAME")]
     pub(super) owner: Option<String>,
     /// Write the token to this file, readable only by you [default: standard output]

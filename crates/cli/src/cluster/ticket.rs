@@ -51,7 +51,7 @@ impl TicketArgs {
         let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
         const FIELDS: [Field; 4] = [
             ("Node", "/node", Kind::Plain),
-            ("Expires", "/expires", Kind::Plain),
+            ("Expires", "/expires", Kind::Time),
             ("Ticket", "/ticket_file", Kind::Plain),
             ("Hosts", "/hosts", Kind::Plain),
         ];

@@ -38,7 +38,9 @@ impl Time {
             let question = format!("set cluster time? {}", difference(&cluster));
             context.client.confirm(&question, self.yes)?;
             let cluster = Response::<Cluster>::to(Request::set_cluster_time(), &client).await?;
-            return context.out.either(&cluster.json, || format!("cluster time is {}\n", cluster.time));
+            return context
+                .out
+                .either(&cluster.json, || format!("cluster time is {}\n", crate::times::seconds(cluster.time)));
         }
         let clock = |member: &Member| json!({"id": member.id, "name": member.name, "clock": member.clock_ahead_ms.map(to_cluster_time)});
         let nodes: Vec<Value> = cluster.members.iter().map(clock).collect();
@@ -51,7 +53,7 @@ impl Time {
                 return context.out.table(&nodes, &NODES);
             }
             let next = time_problem(&cluster).map(|problem| format!("{problem}\n")).unwrap_or_default();
-            let time = cluster.time;
+            let time = crate::times::seconds(cluster.time);
             format!("{}cluster time is {time}; {}\n{next}", print::table(&nodes, &NODES), difference(&cluster))
         })
     }
