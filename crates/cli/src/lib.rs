@@ -84,7 +84,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster serve --dev
   quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
-  quartermaster license add acme.lic
+  quartermaster license issue --seats sim=4
   quartermaster status";
 
 /// A high-availability license server for usage quotas and floating seats.
@@ -114,7 +114,7 @@ enum Command {
     /// Save and verify backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Sign, install and manage licenses
+    /// Issue, install and manage licenses
     #[command(subcommand)]
     License(license::LicenseCommand),
     /// Manage the issuer keys that are trusted to sign licenses
