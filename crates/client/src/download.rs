@@ -1,4 +1,4 @@
-//! Downloads that are too large to be held in memory.
+//! Streams responses that are too large to hold in memory.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::time::timeout;
 use super::attempt::cause;
 use super::{Client, ClientError, Request};
 
-/// How long a node may take until the next piece arrives: it may have to read a slow disk.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum wait for the next chunk. It is generous because the node may be reading from a slow disk.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A response that arrives in pieces.
+/// A response whose body is read in chunks.
 #[derive(Debug)]
 pub struct Download {
     response: reqwest::Response,
@@ -19,39 +19,39 @@ pub struct Download {
 }
 
 impl Download {
-    /// The address of the node that it comes from.
+    /// Returns the address of the node that sends the response.
     #[must_use]
     pub fn node(&self) -> &str {
         &self.node
     }
 
-    /// A response header with a number.
+    /// Returns the value of a numeric response header.
     #[must_use]
     pub fn number(&self, header: &str) -> Option<u64> {
         self.response.headers().get(header)?.to_str().ok()?.parse().ok()
     }
 
-    /// The next piece; `None` at the end.
+    /// Returns the next chunk, or `None` at the end of the body.
     ///
     /// # Errors
-    /// When the connection broke, or no piece arrives for a minute.
+    /// Fails if the connection breaks, or if no data arrives for a minute.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        let why = match timeout(PIECE_TIMEOUT, self.response.chunk()).await {
-            Ok(Ok(piece)) => return Ok(piece),
-            Ok(Err(error)) => format!("the download broke: {}", cause(&error)),
-            Err(_) => "the download hangs".to_owned(),
+        let why = match timeout(CHUNK_TIMEOUT, self.response.chunk()).await {
+            Ok(Ok(chunk)) => return Ok(chunk),
+            Ok(Err(error)) => format!("the download was interrupted: {}", cause(&error)),
+            Err(_) => "the download timed out".to_owned(),
         };
         Err(ClientError::Strange { node: self.node.clone(), why })
     }
 }
 
 impl Client {
-    /// Begins a download from the first node that serves it.
+    /// Starts a download from the first node that can serve it.
     ///
     /// # Errors
     /// See [`ClientError`].
     pub async fn download(&self, mut request: Request) -> Result<Download, ClientError> {
-        (request.is_download, request.long_poll) = (true, request.long_poll.max(PIECE_TIMEOUT));
+        (request.is_download, request.long_poll) = (true, request.long_poll.max(CHUNK_TIMEOUT));
         let delivered = self.deliver(request).await?;
         let response = *delivered.unread.expect("the body of a download is not read");
         Ok(Download { response, node: delivered.reply.node })

@@ -1,4 +1,4 @@
-//! The client's errors. They tell a caller whether to try again, and whether a write may have been applied.
+//! The client's errors. They tell the caller whether to retry, and whether a write may have been applied.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,25 +13,25 @@ use super::types::Refusal;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct ApiError {
-    /// A stable code for programs, such as `quota_beyond_stack`.
+    /// A stable, machine-readable code, such as `quota_beyond_stack`.
     pub code: String,
-    /// A message for people.
+    /// A human-readable message.
     pub message: String,
     /// The numbers that the message refers to.
     pub numbers: Value,
-    /// How to resolve the error.
+    /// A suggestion for resolving the error.
     pub hint: Option<String>,
 }
 
 impl ApiError {
-    /// The code with its numbers, if a rule refused the request and this version knows the code.
+    /// Returns the typed refusal, if a rule refused the request and this version knows the code.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         Refusal::from_parts(&self.code, &self.numbers)
     }
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientError {
     /// The client's configuration or the request is invalid; nothing was sent.
@@ -45,10 +45,10 @@ pub enum ClientError {
     NotServed {
         /// The last attempt for each node.
         tried: Vec<Attempt>,
-        /// How long the cluster asked the client to wait before it tries again.
+        /// The delay that the cluster requested before a retry.
         retry_after: Option<Duration>,
     },
-    /// A write was sent, but its response was lost: it may have been applied. Send it again with the same key to find
+    /// A write was sent but its response was lost, so it may have been applied. Resend it with the same key to find
     /// out.
     Unknown {
         /// The last attempt for each node.
@@ -56,7 +56,7 @@ pub enum ClientError {
         /// The write's `Idempotency-Key`.
         key: String,
     },
-    /// A node refused the request.
+    /// A node rejected the request.
     Refused {
         /// The node's address.
         node: String,
@@ -64,20 +64,21 @@ pub enum ClientError {
         status: u16,
         /// The error from the API.
         error: Box<ApiError>,
-        /// How long to wait before trying again, if the node said so.
+        /// The delay that the node requested before a retry, if any.
         retry_after: Option<Duration>,
     },
-    /// The client does not understand a node's response.
+    /// A node sent an invalid or unexpected response.
+    #[doc(alias = "InvalidResponse")]
     Strange {
         /// The node's address.
         node: String,
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
 }
 
 impl ClientError {
-    /// The failed attempts.
+    /// Returns the last failed attempt for each node.
     #[must_use]
     pub fn tried(&self) -> &[Attempt] {
         match self {
@@ -88,20 +89,21 @@ impl ClientError {
         }
     }
 
-    /// Why a rule refused the request, if one did.
+    /// Returns the typed refusal, if a rule refused the request.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         if let ClientError::Refused { error, .. } = self { error.refusal() } else { None }
     }
 
-    /// Whether a write may have been applied despite the error, because its response was lost or not understood. After
-    /// any other error it was certainly not applied.
+    /// Returns true if a write may have been applied despite the error, because its response was lost or invalid. After
+    /// any other error, the write was definitely not applied.
     #[must_use]
+    #[doc(alias = "may_have_been_applied")]
     pub const fn may_have_been_done(&self) -> bool {
         matches!(self, ClientError::Unknown { .. } | ClientError::Strange { .. })
     }
 
-    /// How long the cluster asked the client to wait before it tries again.
+    /// Returns the delay that the cluster requested before a retry.
     #[must_use]
     pub const fn retry_after(&self) -> Option<Duration> {
         match self {
@@ -113,7 +115,7 @@ impl ClientError {
         }
     }
 
-    /// Whether the credential was rejected.
+    /// Returns true if the credential was rejected or lacks a required right.
     #[must_use]
     pub const fn is_denied(&self) -> bool {
         matches!(self, ClientError::Refused { status: 401 | 403, .. })
@@ -125,12 +127,12 @@ impl fmt::Display for ClientError {
         match self {
             ClientError::Config(why) => f.write_str(why),
             ClientError::NoNode { .. } => f.write_str("no node responded"),
-            ClientError::NotServed { .. } => f.write_str("no node could serve the request; it was not done"),
-            ClientError::Unknown { .. } => f.write_str("no response in time: the write may or may not have been done"),
+            ClientError::NotServed { .. } => f.write_str("no node could serve the request; it was not applied"),
+            ClientError::Unknown { .. } => f.write_str("timed out: the write may or may not have been applied"),
             ClientError::Refused { status, error, .. } if error.message.is_empty() => write!(f, "HTTP status {status}"),
             ClientError::Refused { error, .. } => f.write_str(&error.message),
             ClientError::Strange { node, why } => {
-                write!(f, "{node} sent a response that this client does not understand: {why}")
+                write!(f, "{node} sent an invalid response: {why}")
             }
         }
     }

@@ -13,62 +13,63 @@ use super::{
     ATTEMPT_TIMEOUT, AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url,
 };
 
-/// Maximum size of a response, in bytes: enough for a list of a million entries.
+/// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
 pub const ANSWER_BYTES: usize = 512 << 20;
-/// Delay after every node has failed once; it doubles up to [`PAUSE_MOST`].
-const PAUSE_FIRST: Duration = Duration::from_millis(25);
-/// Maximum delay; an election takes less.
-const PAUSE_MOST: Duration = Duration::from_millis(800);
-/// With less time left than this, no further attempt is made: it would probably time out, and leave unknown whether a
-/// write was applied.
-const TRY_LEAST: Duration = Duration::from_millis(50);
-/// The shortest share of the timeout that a node gets: in less, a healthy one may not answer.
-const SHARE_LEAST: Duration = Duration::from_millis(250);
+/// Delay after every node has failed once. It doubles with each round, up to [`MAX_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_millis(25);
+/// Maximum delay between rounds. An election takes less time than this.
+const MAX_BACKOFF: Duration = Duration::from_millis(800);
+/// No attempt is started with less time left than this. It would probably time out, and leave the outcome of a write
+/// unknown.
+const MIN_TIME_LEFT: Duration = Duration::from_millis(50);
+/// Minimum timeout of an attempt when the remaining time is divided among the nodes. With less, even a healthy node
+/// might not respond in time.
+const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// In a request, asks for the URLs of the cluster's members; in the response, holds them, separated by spaces.
-const NODES: &str = "quartermaster-nodes";
+/// In a request, this header asks for the URLs of the cluster's members. In the response, it lists them, separated by
+/// spaces.
+const NODES_HEADER: &str = "quartermaster-nodes";
 
 /// The result of one attempt.
 enum AttemptResult {
     /// A final result.
-    Settled(Result<Delivered, ClientError>),
+    Final(Result<Delivered, ClientError>),
     /// No connection was established; nothing was sent.
     NotConnected(String),
-    /// The lookup of the node's name goes on; nothing was sent.
+    /// The node's host name is still being resolved; nothing was sent.
     Resolving(String),
     /// The request was sent, but there was no response.
     Lost(String),
-    /// The node was asked about the past, and answered with the present.
+    /// The node ignored `at` and responded with the current state.
     Outdated,
     /// The node cannot serve the request now; `unknown` means that a write may have been applied.
     Unserved { why: String, unknown: bool, retry_after: Option<Duration> },
 }
 
-/// A reply, and how it came about.
+/// A successful response, with details about the attempts that led to it.
 pub(crate) struct Delivered {
     pub(crate) reply: Reply,
-    /// Of a download: the response, whose body is not read yet.
+    /// For a download, the response whose body has not been read yet.
     pub(crate) unread: Option<Box<reqwest::Response>>,
-    /// Whether an earlier attempt than the one that was answered may have applied the write.
+    /// True if an earlier attempt may have applied the write.
     pub(crate) repeated: bool,
-    /// The URLs of the cluster's members, if they were asked for and the node knows how to name them.
+    /// The URLs of the cluster's members, if they were requested and the node supports that.
     pub(crate) nodes: Vec<String>,
-    /// The cluster, if it was asked for and the node knows how to name it.
+    /// The responding cluster, if it was requested and the node supports that.
     pub(crate) cluster: Option<AnsweringCluster>,
 }
 
-/// What the failed attempts have shown so far.
+/// The accumulated outcome of the failed attempts.
 struct Tries {
     last: Vec<Attempt>,
     connected: bool,
     maybe_done: bool,
-    /// The shortest delay that a node asked for in this round.
+    /// The shortest delay that a node requested in this round.
     retry_after: Option<Duration>,
 }
 
 impl Client {
-    /// Sends a request to one node after the other, repeatedly, until one gives a final response or the timeout is
-    /// over.
+    /// Sends a request, trying the nodes in turn until one gives a final response or the timeout expires.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -79,7 +80,7 @@ impl Client {
         Ok(reply)
     }
 
-    /// As [`Client::send`], with what the caller may need to know about the attempts.
+    /// Like [`Client::send`], but also returns details about the attempts.
     pub(crate) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
         let mut request = self.dated(request)?;
         if !request.is_read() && request.key.is_none() {
@@ -90,34 +91,34 @@ impl Client {
         }
         let begin = Instant::now();
         let deadline = begin + self.inner.timeout + request.long_poll;
-        // A node may need long to prepare a download, but one that refuses is not asked again for so long.
+        // A node may take a long time to prepare a download, but that extra time is not spent on retries.
         let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
         let mut tries = Tries { last: Vec::new(), connected: false, maybe_done: false, retry_after: None };
-        let mut pause = PAUSE_FIRST;
+        let mut pause = MIN_BACKOFF;
         loop {
             tries.retry_after = None;
             let (mut outdated, mut may_serve, mut is_resolving) = (false, false, false);
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let until = || self.attempt_deadline(&request, deadline, is_last);
-                let mut asked = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
+                let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
                     Ok(()) => self.try_node(node, &request, until()).await,
                     Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
                     Err(error) => AttemptResult::NotConnected(error.to_string()),
                 };
-                if let (AttemptResult::NotConnected(why), Some(proxy)) = (&mut asked, &self.inner.proxy) {
+                if let (AttemptResult::NotConnected(why), Some(proxy)) = (&mut outcome, &self.inner.proxy) {
                     *why = format!("{why} (with proxy {proxy})");
                 }
-                if let AttemptResult::Settled(result) = asked {
+                if let AttemptResult::Final(result) = outcome {
                     self.prefer(node);
                     let repeated = tries.maybe_done;
                     return result.map(|delivered| Delivered { repeated, ..delivered });
                 }
-                outdated |= matches!(asked, AttemptResult::Outdated);
-                is_resolving |= matches!(asked, AttemptResult::Resolving(_));
-                may_serve |= matches!(asked, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
-                tries.note(display_url(&self.inner.nodes[node]), asked, &request);
-                if Instant::now() + TRY_LEAST >= deadline {
+                outdated |= matches!(outcome, AttemptResult::Outdated);
+                is_resolving |= matches!(outcome, AttemptResult::Resolving(_));
+                may_serve |= matches!(outcome, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
+                tries.note(display_url(&self.inner.nodes[node]), outcome, &request);
+                if Instant::now() + MIN_TIME_LEFT >= deadline {
                     return Err(tries.give_up(&request));
                 }
             }
@@ -127,18 +128,18 @@ impl Client {
                 return Err(tries.give_up(&request));
             }
             let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
-            if Instant::now() + wait + TRY_LEAST >= last_round {
+            if Instant::now() + wait + MIN_TIME_LEFT >= last_round {
                 return Err(tries.give_up(&request));
             }
             sleep(wait).await;
-            pause = (pause * 2).min(PAUSE_MOST);
+            pause = (pause * 2).min(MAX_BACKOFF);
         }
     }
 
     async fn try_node(&self, node: usize, request: &Request, attempt: Instant) -> AttemptResult {
         let url = match request.url_on(&self.inner.nodes[node]) {
             Ok(url) => url,
-            Err(error) => return AttemptResult::Settled(Err(error)),
+            Err(error) => return AttemptResult::Final(Err(error)),
         };
         let mut http = self.inner.http.request(request.method.clone(), url).headers(self.headers(request));
         if let Some((_, body)) = &request.body {
@@ -148,8 +149,8 @@ impl Client {
             Ok(Ok(response)) => response,
             Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
             Ok(Err(error)) if error.is_builder() => {
-                return AttemptResult::Settled(Err(ClientError::Config(format!(
-                    "the request cannot be sent: {}",
+                return AttemptResult::Final(Err(ClientError::Config(format!(
+                    "cannot send the request: {}",
                     cause(&error)
                 ))));
             }
@@ -160,7 +161,7 @@ impl Client {
         let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));
         let (nodes, cluster) = (node_urls(response.headers()), AnsweringCluster::read(response.headers()));
         if let Some(why) = request.left.as_ref().zip(cluster.as_ref()).and_then(|(left, by)| left.refuse(by, &name)) {
-            // it may have counted the reports, and may itself be restored one day
+            // The node may have counted the reports, and its cluster may itself be restored one day.
             return AttemptResult::Unserved { why, unknown: true, retry_after: None };
         }
         if !self.is_of_asked_moment(request, &response) {
@@ -168,31 +169,32 @@ impl Client {
         }
         if request.is_download && response.status().is_success() {
             let (reply, unread) = (Reply { node: name, status, body: Bytes::new() }, Some(Box::new(response)));
-            return AttemptResult::Settled(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
+            return AttemptResult::Final(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
         }
         let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
         let body = match timeout_at(attempt, collect(response)).await {
             Ok(Ok(Some(body))) => body,
             Ok(Ok(None)) => {
-                let why = format!("more than {ANSWER_BYTES} bytes");
-                return AttemptResult::Settled(Err(ClientError::Strange { node: name, why }));
+                let why = format!("larger than {ANSWER_BYTES} bytes");
+                return AttemptResult::Final(Err(ClientError::Strange { node: name, why }));
             }
             Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
-            Err(_) => return AttemptResult::Lost("no complete response in time".to_owned()),
+            Err(_) => return AttemptResult::Lost("timed out while reading the response".to_owned()),
         };
         if (200..300).contains(&status) {
             let reply = Reply { node: name, status, body };
-            return AttemptResult::Settled(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
+            return AttemptResult::Final(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
         }
         interpret_error(name, status, retry_after, unsure, &body)
     }
 
-    /// When an attempt ends. A node that hangs leaves time for the others, unless it is the last of its round. A node
-    /// that rebuilds an earlier state gets most of the time, because the next one would have to begin anew.
+    /// Returns the deadline of an attempt. A hanging node must leave time for the others, unless it is the last one in
+    /// the round. A node that rebuilds an earlier state gets most of the time, because the next node would have to
+    /// start over.
     fn attempt_deadline(&self, request: &Request, deadline: Instant, is_last: bool) -> Instant {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
-        let share = if is_last { ATTEMPT_TIMEOUT } else { (left / 2).clamp(SHARE_LEAST, ATTEMPT_TIMEOUT) };
+        let share = if is_last { ATTEMPT_TIMEOUT } else { (left / 2).clamp(MIN_ATTEMPT_TIMEOUT, ATTEMPT_TIMEOUT) };
         let rebuilds = request.has_query("at") || request.has_query("explain");
         let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
         deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(least) + request.long_poll)
@@ -217,14 +219,15 @@ impl Client {
             headers.insert("idempotency-key", value);
         }
         if let Some((name, value)) = &request.condition {
-            // the node refuses an empty one: a condition is never dropped
+            // An invalid value is sent as an empty one, which the node rejects. Dropping the header would make the
+            // write unconditional.
             headers.insert(name, HeaderValue::from_str(value).unwrap_or(HeaderValue::from_static("")));
         }
         if let Some(reason) = self.reason.as_ref().filter(|_| !request.is_read()) {
             headers.insert("quartermaster-reason", reason.clone());
         }
         if request.asks_for_nodes {
-            headers.insert(NODES, HeaderValue::from_static("?"));
+            headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
         }
         if let Some((content_type, _)) = request.body {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -235,9 +238,9 @@ impl Client {
 }
 
 impl Tries {
-    fn note(&mut self, node: String, asked: AttemptResult, request: &Request) {
-        let why = match asked {
-            AttemptResult::Settled(_) => return,
+    fn note(&mut self, node: String, outcome: AttemptResult, request: &Request) {
+        let why = match outcome {
+            AttemptResult::Final(_) => return,
             AttemptResult::NotConnected(why) | AttemptResult::Resolving(why) => why,
             AttemptResult::Outdated => {
                 self.connected = true;
@@ -303,10 +306,10 @@ fn interpret_error(
         let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
         return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };
     }
-    AttemptResult::Settled(Err(ClientError::Refused { node, status, error: Box::new(error), retry_after }))
+    AttemptResult::Final(Err(ClientError::Refused { node, status, error: Box::new(error), retry_after }))
 }
 
-/// Reads the whole body; `None` if it is too long.
+/// Reads the whole body. Returns `None` if it is too large.
 async fn collect(mut response: reqwest::Response) -> Result<Option<Bytes>, reqwest::Error> {
     let mut body = BytesMut::new();
     while let Some(chunk) = response.chunk().await? {
@@ -318,18 +321,19 @@ async fn collect(mut response: reqwest::Response) -> Result<Option<Bytes>, reqwe
     Ok(Some(body.freeze()))
 }
 
-/// The members' URLs in a response; none from a node of the first release.
+/// Returns the member URLs in a response. Version 0.1 sends none.
 fn node_urls(headers: &HeaderMap) -> Vec<String> {
-    let urls = headers.get(NODES).and_then(|urls| urls.to_str().ok()).unwrap_or_default();
-    urls.split_ascii_whitespace().take(super::NODES).map(str::to_owned).collect()
+    let urls = headers.get(NODES_HEADER).and_then(|urls| urls.to_str().ok()).unwrap_or_default();
+    urls.split_ascii_whitespace().take(super::MAX_NODES).map(str::to_owned).collect()
 }
 
-/// The `Retry-After` header in seconds; Quartermaster never sends it as a date.
+/// Parses the `Retry-After` header, which nodes always send in seconds and never as a date.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok().map(Duration::from_secs)
 }
 
-/// A random delay between half of `pause` and all of it, so that clients of a failed node do not retry simultaneously.
+/// Returns a random delay between half of `pause` and all of it, so that the clients of a failed node do not all retry
+/// at once.
 pub(crate) fn jittered(pause: Duration) -> Duration {
     let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
     pause / 2 + pause * random / 512
