@@ -8,6 +8,7 @@ use quartermaster_core::domain::name::{MAX_NAME_CHARS, sha256};
 use quartermaster_core::domain::origin::{MAX_REASON_CHARS, Origin, client_address};
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Consistency, Reply, Unavailable, View};
@@ -87,7 +88,7 @@ impl Call {
         // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
         let reports = matches!(command, Command::ReportUsage { .. });
         let origin = if reports { None } else { Some(origin(&self.head)?) };
-        if rules < RULES_6 && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
+        if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
             return Err(needs_upgrade("giving a reason").into());
         }
         let reply = self.propose(origin.as_ref(), &command, key.as_ref());

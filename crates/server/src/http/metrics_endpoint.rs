@@ -158,7 +158,7 @@ fn licenses(text: &mut Exposition, state: &State) {
     }
     for (id, license) in state.licensing.licenses.iter() {
         let (id, dialect) = (hex(&id[..6]), format_name(license.format));
-        let status = match license.standing(state, state.now) {
+        let status = match license.status(state, state.now) {
             LicenseStatus::Valid => "valid",
             LicenseStatus::Expired => "expired",
             LicenseStatus::NotYetValid => "not_yet_valid",

@@ -9,7 +9,7 @@ use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::origin::Origin;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::identity::{AdminReset, IdentityError, NodeIdentity};
 use quartermaster_replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
 use tokio::time::{Instant, sleep};
@@ -97,7 +97,7 @@ async fn propose(
     let origin = Origin { client: CLIENT.into(), ..Origin::default() };
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
     let current = replica.view(Consistency::Linearizable, deadline).await?.state.rules;
-    if current < RULES_6 {
+    if !current.can_reset_admins() {
         let mut status = replica.status();
         if without_absent {
             status.members.retain(MemberStatus::is_recent);

@@ -16,7 +16,7 @@ use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, BackupE
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::record::Outcome;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::durable;
@@ -175,7 +175,7 @@ impl Backups {
 /// Returns the time at which this node should start the next backup, or `None` if none is scheduled or one is running.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
-    if backups.every_ms == 0 || state.rules < RULES_6 || backups.running(state.now).is_some() {
+    if backups.every_ms == 0 || !state.rules.has_backups() || backups.running(state.now).is_some() {
         return None;
     }
     // A backup dated in the future was made before cluster time was set back, and must not delay the next one.
@@ -240,6 +240,7 @@ fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use quartermaster_core::domain::cluster::backup::Backups;
+    use quartermaster_core::domain::state::RULES_6;
     use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Signer};
 
     use super::*;
