@@ -34,7 +34,7 @@ const READERS: [&str; 19] = [
 ];
 
 /// Runs a command as the administrator, with at most 1 GB of address space.
-fn limited(cluster: &Cluster, line: &str) -> Output {
+pub(super) fn limited(cluster: &Cluster, line: &str) -> Output {
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -v 1000000; exec \"$0\" \"$@\"", binary()]).args(line.split(' '));
     command.env_clear().current_dir(cluster.path("")).stdin(Stdio::null());

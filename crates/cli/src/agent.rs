@@ -10,6 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::print::{Field, Kind};
 use super::{Context, Failure};
+use crate::warnings;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -86,6 +87,7 @@ impl AgentCommand {
 
 impl Run {
     fn run(self, context: &Context) -> Result<(), Failure> {
+        warnings::empty_file(self.config.as_deref());
         let file = self.config.as_deref().map(AgentSettings::read).transpose()?.unwrap_or_default();
         let options = context.client.with_defaults_from(&file);
         let watch = self.watch.iter().map(|path| watch(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;

@@ -5,10 +5,13 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::vendor::{VendorLicense, product};
 use quartermaster_core::signing::{LicenseError, format_name};
+use quartermaster_types::duration::missing_unit_warning;
+use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};
 
 use super::print::{self, Kind, grid, plain};
 use super::{Context, Failure, times};
+use crate::warnings;
 
 /// Prints the license's fields, then fails, because a cluster would not accept the license.
 pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) -> Result<(), Failure> {
@@ -38,7 +41,7 @@ fn format_field(name: &str, value: &Value) -> String {
 /// Parses a claims file, or extracts the claims from a vendor's license in the given format.
 pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> {
     let Some(license) = VendorLicense::recognize(text) else {
-        return ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()));
+        return parse_claims(text);
     };
     let what = format!("this is a vendor's own license for {}", product(license.format));
     if license.fields.is_empty() {
@@ -53,6 +56,20 @@ pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
     let (claims, others) = license.claims();
     if !others.is_empty() {
         print::say(&plain(&format!("warning: ignoring unsupported fields: {}", others.join(", "))));
+    }
+    Ok(claims)
+}
+
+fn parse_claims(text: &str) -> Result<ClaimsFile, Failure> {
+    let claims = ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()))?;
+    if is_blank_toml(text) {
+        return Err(Failure::usage("the claims file is empty").hint("see quartermaster license sign --help"));
+    }
+    for claim in ["grace", "borrow_for"] {
+        let value = claims.0.get(claim).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        if let Some(warning) = value.as_deref().and_then(missing_unit_warning) {
+            warnings::warn(&format!("claim {claim}: {warning}"));
+        }
     }
     Ok(claims)
 }

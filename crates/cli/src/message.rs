@@ -4,9 +4,11 @@ use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
+use quartermaster_core::projection::messages::Category;
 
 use super::print::{Field, Kind, grid, plain, shown};
 use super::{Context, Failure, Response};
+use crate::warnings;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -41,6 +43,8 @@ const COLUMNS: [Field; 7] = [
 impl MessageCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let MessageCommand::List { severity, category } = self;
+        warnings::not_one_of("severity", severity.as_deref(), Category::ALL.map(Category::severity));
+        warnings::not_one_of("category", category.as_deref(), Category::ALL.map(Category::name));
         let request =
             Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
         let request = request.maybe("plain", context.out.is_table().then_some(true));

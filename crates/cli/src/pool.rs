@@ -15,6 +15,7 @@ use super::print::{self, Field, Kind, shown};
 use super::replay::Replay;
 use super::search::Search;
 use super::{Context, Failure, Response, labels};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -128,6 +129,7 @@ impl PoolCommand {
         let client = context.client.connect()?;
         match self {
             PoolCommand::List { stack, search } => {
+                warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
                 context
                     .out
@@ -137,14 +139,14 @@ impl PoolCommand {
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
                 let description = description.unwrap_or_default();
-                let slaves = labels::slaves(&client, list::all(slaves)).await?;
+                let slaves = members(&client, slaves).await?;
                 let request = Request::create_pool(&NewPool { name, stack, quota, slaves, description });
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, replay } => {
                 let mut changes = PoolChanges { quota, slaves: None, append_slaves: append, description };
                 if no_slaves || !slaves.is_empty() {
-                    changes.slaves = Some(labels::slaves(&client, list::all(slaves)).await?);
+                    changes.slaves = Some(members(&client, slaves).await?);
                 }
                 if changes == PoolChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
@@ -158,6 +160,13 @@ impl PoolCommand {
             }
         }
     }
+}
+
+/// Resolves the values of `--slave` to GUIDs.
+async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Failure> {
+    let slaves = labels::slaves(client, list::all(names)).await?;
+    warnings::literal_names("slave", slaves.iter().filter(|slave| *slave != "*"));
+    Ok(slaves)
 }
 
 /// Shows a pool. Table output also lists its slaves, ordered by usage.

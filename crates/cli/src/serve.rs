@@ -10,6 +10,7 @@ use quartermaster_server::setup::form::Form;
 use quartermaster_server::setup::{self, bootstrap};
 
 use super::{Failure, dev};
+use crate::warnings;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,6 +46,7 @@ pub(super) struct Serve {
 impl Serve {
     pub(super) fn run(self, manual: Manual) -> Result<(), Failure> {
         self.config.as_deref().into_iter().for_each(durable::sync_foreign);
+        warnings::empty_file(self.config.as_deref());
         let file = self.config.as_deref().map(Settings::read).transpose();
         let data_dir = match self.data_dir {
             Some(data_dir) if !self.dev => data_dir,

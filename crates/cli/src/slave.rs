@@ -12,6 +12,7 @@ use super::list::{self, Names};
 use super::print::{Field, Kind};
 use super::search::Search;
 use super::{Context, Exit, Failure, labels, now};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -69,7 +70,7 @@ pub(super) enum SlaveCommand {
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
         /// Forget all slaves that have not reported for this long, such as 7d
-        #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "guid")]
+        #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "guid")]
         silent_for: Option<Duration>,
         /// Skip the confirmation prompt
         #[arg(short, long, requires = "silent_for")]
@@ -118,6 +119,7 @@ impl SlaveCommand {
         let client = context.client.connect()?;
         match self {
             SlaveCommand::List { pool, state, search, limit } => {
+                warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
                 let request = Request::get(["slaves"]).maybe("pool", pool).maybe("state", state);
                 let request = match limit {
                     Some(limit) => request.query("limit", limit),

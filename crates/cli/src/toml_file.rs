@@ -3,10 +3,11 @@
 
 use std::path::Path;
 
+use quartermaster_types::text::{is_blank_toml, lookalike, parse_error};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
-use super::{Failure, files};
+use super::{Failure, files, warnings};
 
 /// The maximum number of keys, values, punctuation marks and runs of whitespace. Pools with a million slaves need
 /// four million.
@@ -21,9 +22,23 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
     Ok(text)
 }
 
+/// Like [`read`], and warns if the file defines nothing, as when an export has failed.
+pub(super) fn read_config(path: &Path) -> Result<String, Failure> {
+    let text = read(path)?;
+    if is_blank_toml(&text) {
+        warnings::warn(&format!("{} is empty", path.display()));
+    }
+    Ok(text)
+}
+
 fn check(text: &str) -> Result<(), String> {
     let mut tables = 0;
     for (index, token) in Source::new(text).lex().filter(|token| token.kind() != TokenKind::Eof).enumerate() {
+        // Outside of strings and comments, such a character is always an error, but the parser would not name it.
+        let span = token.span();
+        if token.kind() == TokenKind::Atom && text.get(span.start()..span.end()).and_then(lookalike).is_some() {
+            return Err(parse_error(text, Some(span.start()), "invalid TOML"));
+        }
         // A dot in a key also opens a table.
         let opens = matches!(token.kind(), TokenKind::LeftSquareBracket | TokenKind::LeftCurlyBracket | TokenKind::Dot);
         tables += usize::from(opens);

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::print::{self, Field, Kind, Output};
 use super::usage_history::{Changes, History};
 use super::{Context, Failure, Response, files, report_file};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -113,12 +114,14 @@ impl UsageCommand {
 
 impl ReportArgs {
     async fn send(self, context: &Context) -> Result<(), Failure> {
+        let pool = self.pool.clone();
         let reports = match &self.file {
             Some(path) => report_file::parse(&files::read_text(path, files::FILE_BYTES)?)
                 .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
             None => vec![self.report()],
         };
         let client = context.client.connect()?;
+        warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
         let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
         let (mut results, mut next) = (Vec::with_capacity(reports.len()), 0);
         for reports in reports.chunks(MAX_REPORTS_PER_REQUEST) {

@@ -12,6 +12,7 @@ use super::list::{self, Names};
 use super::print::{Field, Kind, Output, grid, lines, shown};
 use super::search::Search;
 use super::{Context, Failure, Response, ask, labels};
+use crate::warnings;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -155,12 +156,16 @@ impl UserCommand {
             UserCommand::Show { name } => show(out, &Response::to(Request::get(["users", &name]), &client).await?),
             UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
+                warnings::literal_names("slave", &slave);
+                warnings::literal_names("source", &source);
                 let password = first_password(new_password_file.as_deref(), no_password)?;
                 let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
                 out.one(&client.send(Request::create_user(&user)).await?.json()?, &COLUMNS)
             }
             UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
                 let slave = slave_id(&client, slave).await?;
+                warnings::literal_names("slave", &slave);
+                warnings::literal_names("source", &source);
                 let changes = UserChanges {
                     roles: (!roles.is_empty()).then(|| list::all(roles)),
                     disabled: (disable || enable).then_some(disable),

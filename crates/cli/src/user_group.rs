@@ -8,6 +8,7 @@ use quartermaster_client::types::{NewUserGroup, UserGroupChanges};
 use super::list::{self, Names};
 use super::print::{Field, Kind};
 use super::{Context, Failure};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -92,6 +93,10 @@ impl UserGroupCommand {
             }
             UserGroupCommand::Edit { name, add, remove } => {
                 let changes = UserGroupChanges { add: list::all(add), remove: list::all(remove) };
+                // The cluster rejects adding an unknown user, but removing one silently changes nothing.
+                for user in &changes.remove {
+                    warnings::unknown(&client, Object::User, Some(user)).await;
+                }
                 let request = Request::edit_user_group(&name, &changes);
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }

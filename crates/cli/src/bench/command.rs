@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_types::duration;
 
 use crate::bench::{self, Outcome, Plan, Work};
+use crate::warnings;
 use crate::{Context, Failure};
 
 const EXAMPLES: &str = "\
@@ -32,10 +32,10 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "N", default_value = "1")]
     multiplex: NonZeroUsize,
     /// Warm-up time before the measurement starts
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "500ms")]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "500ms")]
     warm_up: Duration,
     /// Duration of the measurement
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "3s")]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "3s")]
     measure: Duration,
     /// Number of slaves or keys to spread the requests over
     #[arg(long, value_name = "N", default_value_t = 1_000)]

@@ -6,10 +6,11 @@ use std::time::Duration;
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::SeatRulesChanges;
-use quartermaster_types::duration::{self, millis};
+use quartermaster_types::duration::millis;
 
 use super::TYPE;
 use crate::list::{Names, all, names};
+use crate::warnings;
 use crate::{Context, Failure};
 
 #[derive(Debug, Args)]
@@ -38,16 +39,16 @@ pub(crate) struct Rules {
     #[arg(long = "priority", value_name = "FOR=N", value_parser = priorities)]
     priorities: Vec<Vec<(String, u8)>>,
     /// How long a session lasts without a heartbeat
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     lease: Option<Duration>,
     /// How long a queue entry lasts without a heartbeat or a repeated request
-    #[arg(long = "place", value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long = "place", value_name = "TIME", value_parser = warnings::parse_duration)]
     queue_lease: Option<Duration>,
     /// Maximum number of seats that can be borrowed at once; 0 disables borrowing
     #[arg(long, value_name = "N")]
     borrow_seats: Option<u64>,
     /// Maximum time for which a seat can be borrowed
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     borrow_for: Option<Duration>,
 }
 
@@ -59,7 +60,11 @@ impl Rules {
             return Err(Failure::usage("nothing to change").hint("see quartermaster seat rules --help"));
         }
         let client = context.client.connect()?;
-        context.out.one(&client.send(Request::set_seat_rules(&name, &changes)).await?.json()?, &TYPE)
+        let seat_type = client.send(Request::set_seat_rules(&name, &changes)).await?.json()?;
+        let listed = changes.allow.iter().flatten().chain(&changes.deny).flatten();
+        let prioritized = changes.priorities.iter().flat_map(BTreeMap::keys);
+        warnings::unknown_principals(&client, listed.chain(prioritized).cloned().collect()).await;
+        context.out.one(&seat_type, &TYPE)
     }
 
     fn changes(self) -> SeatRulesChanges {

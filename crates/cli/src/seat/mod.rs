@@ -14,7 +14,7 @@ use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
-use quartermaster_types::duration::{self, millis};
+use quartermaster_types::duration::millis;
 use serde_json::Value;
 
 use super::print::{Field, Kind};
@@ -107,7 +107,7 @@ pub(super) enum SeatCommand {
         /// Session id, user name or client name
         id: String,
         /// How long to borrow the seat, such as 12h or 7d
-        #[arg(long = "for", value_name = "TIME", value_parser = duration::parse)]
+        #[arg(long = "for", value_name = "TIME", value_parser = warnings::parse_duration)]
         span: Duration,
         /// Write the signed proof to this file
         #[arg(long, value_name = "FILE")]

@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use quartermaster_client::types::Refusal;
 use quartermaster_client::{SeatError, SeatRequest};
-use quartermaster_types::duration;
 use serde_json::json;
 
 use super::SESSION;
 use super::signals::{Signals, TERMINATING, die_of};
 use crate::new_credential::check_writable;
+use crate::warnings;
 use crate::{Context, Failure, files, print};
 
 /// The options that `seat take` and `seat run` share.
@@ -24,7 +24,7 @@ pub(super) struct SeatOptions {
     #[arg(long)]
     refuse: bool,
     /// How long to wait if no seat is free, such as 10m
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     wait: Option<Duration>,
     /// Name to identify this client, such as a host name or a job id
     #[arg(long, default_value = "")]

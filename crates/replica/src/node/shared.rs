@@ -153,6 +153,8 @@ pub(crate) struct Shared {
     pub busy: Busy,
     /// The obstacles that other nodes have reported.
     pub peer_obstacles: PeerObstacles,
+    /// True if this node can make scheduled backups.
+    pub has_backup_folder: bool,
     pub outages: Outages,
     /// Counters and histograms.
     pub counters: Counters,

@@ -76,6 +76,8 @@ pub struct Options {
     pub timing: Timing,
     /// Intervals for writing, flushing and checkpointing.
     pub flush_policy: FlushPolicy,
+    /// True if this node can make scheduled backups. Peers are told, so that they can warn if no node can.
+    pub has_backup_folder: bool,
     /// The threads that read the state.
     pub readers: Readers,
     /// True if the cluster has adopted newer rules than version 0.1 supports, so its file formats are no longer needed.
@@ -233,6 +235,7 @@ pub(crate) async fn start(
         commits: Commits::default(),
         busy: busy::Busy::default(),
         peer_obstacles: PeerObstacles::default(),
+        has_backup_folder: options.has_backup_folder,
         outages: Outages::new(),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),

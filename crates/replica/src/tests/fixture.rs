@@ -194,6 +194,7 @@ impl Fixture {
             security: self.security(id),
             timing: self.timing,
             flush_policy: self.flush_policy,
+            has_backup_folder: false,
             readers: Readers::SameThread,
             is_upgraded: false,
             on_sync: None,

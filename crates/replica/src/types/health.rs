@@ -81,6 +81,8 @@ pub struct Obstacles {
     pub lookups: Vec<LookupProblem>,
     /// The state of the node's free disk space.
     pub room: Room,
+    /// True if the node has no `backup_folder`, and therefore never makes scheduled backups.
+    pub lacks_backup_folder: bool,
 }
 
 /// A peer's host name whose lookup is failing or slow.

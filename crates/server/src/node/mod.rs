@@ -288,6 +288,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
             election_min_ms: ms(config.election.0),
             election_max_ms: ms(config.election.1),
         },
+        has_backup_folder: config.backup_folder.is_some(),
         flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),

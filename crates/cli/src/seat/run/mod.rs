@@ -27,7 +27,6 @@ use clap::Args;
 use futures_util::future::join_all;
 use quartermaster_client::{Client, Seat, SeatRequest};
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
-use quartermaster_types::duration;
 use rustix::io::Errno;
 use rustix::process::{self, Pid};
 use signal_hook::consts::{SIGCHLD, SIGINT};
@@ -41,6 +40,7 @@ use self::seats::{Holder, OnLoss};
 use super::signals::{self, Signals, TERMINATING};
 use super::take::SeatOptions;
 use super::vendor::Vendor;
+use crate::warnings;
 use crate::{Context, Failure, runtime};
 
 const EXAMPLES: &str = "\
@@ -84,13 +84,13 @@ pub(crate) struct Run {
     #[command(flatten)]
     options: SeatOptions,
     /// How long to keep running after a lease could not be renewed; a disconnected job may then overlap with another
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "issuer")]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "issuer")]
     grace: Option<Duration>,
     /// What to do when a seat is lost
     #[arg(long, value_enum, default_value = "stop", conflicts_with = "issuer")]
     on_loss: OnLoss,
     /// How long child processes may keep running after the program exits, before they get SIGTERM
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "5s")]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "5s")]
     linger: Duration,
     #[command(flatten)]
     vendor: Vendor,

@@ -23,7 +23,12 @@ impl Obstacles {
     pub(crate) fn of(shared: &Shared, node: u64) -> Obstacles {
         if node == shared.node {
             let room = shared.maintenance.findings().room;
-            return Obstacles { is_busy: shared.busy.get(), lookups: addresses::problems(shared), room };
+            return Obstacles {
+                is_busy: shared.busy.get(),
+                lookups: addresses::problems(shared),
+                room,
+                lacks_backup_folder: !shared.has_backup_folder,
+            };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
     }

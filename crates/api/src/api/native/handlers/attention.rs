@@ -30,6 +30,11 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
+        if let Some(item) = no_backup_folder(call, state) {
+            // These would advise setting a schedule, which is not what is missing.
+            items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));
+            items.push(item);
+        }
     }
     items.extend(no_license(state));
     items.extend(limited_accounts(state));
@@ -52,6 +57,21 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     }));
     health::sort(&mut items);
     Ok(Response::ok(&Attention { items }))
+}
+
+/// Returns a warning if backups are scheduled but no node can make them. A node that is down or runs an older release
+/// is assumed to have a folder.
+fn no_backup_folder(call: &Call, state: &State) -> Option<AttentionItem> {
+    let members = (state.backups.every_ms > 0).then(|| call.cx.replica.status().members)?;
+    (!members.is_empty() && members.iter().all(|member| member.obstacles.lacks_backup_folder)).then(|| {
+        item(
+            Severity::Warn,
+            Topic::Cluster,
+            "no_backup_folder",
+            "backups are scheduled, but no node has a backup_folder",
+        )
+        .next("set backup_folder in the configuration of at least one node, and restart that node", "")
+    })
 }
 
 /// Returns a warning if the only valid licenses are the built-in ones that every cluster starts with.

@@ -1,0 +1,92 @@
+//! Warnings about input that is accepted but is unlikely to do what the user intended.
+//!
+//! Earlier releases accepted such input, and some of it becomes meaningful later, such as a rule for a user who does not
+//! exist yet. These checks therefore never fail a command.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use quartermaster_client::types::Attention;
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_types::{duration, text};
+
+use crate::print;
+
+pub(crate) fn warn(message: &str) {
+    print::say(&format!("warning: {}", print::plain(message)));
+}
+
+/// Parses the duration in a command-line option, and warns if it has no unit.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
+    let parsed = duration::parse(text)?;
+    if let Some(warning) = duration::missing_unit_warning(text) {
+        warn(&warning);
+    }
+    Ok(parsed)
+}
+
+/// Warns about a settings file without any content, such as a failed download leaves. Comments count as content, because
+/// the packaged files consist of them.
+pub(crate) fn empty_file(path: Option<&Path>) {
+    // A pipe cannot be read twice.
+    if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty())) {
+        warn(&format!("{} is empty", path.display()));
+    }
+}
+
+/// Warns about names that look like patterns or lists. `what` is the kind of object that they name.
+pub(crate) fn literal_names<'a>(what: &str, names: impl IntoIterator<Item = &'a String>) {
+    names.into_iter().filter_map(|name| text::literal_name_warning(what, name)).for_each(|warning| warn(&warning));
+}
+
+/// Warns if a filter was given that is not one of the `known` values, and therefore matches nothing.
+pub(crate) fn not_one_of(what: &str, given: Option<&str>, known: impl IntoIterator<Item = &'static str>) {
+    let known: BTreeSet<&str> = known.into_iter().collect();
+    if let Some(given) = given.filter(|given| !known.contains(given)) {
+        warn(&format!("unknown {what} `{given}`; expected one of {}", Vec::from_iter(known).join(", ")));
+    }
+}
+
+/// A kind of object whose existence can be checked.
+#[derive(Clone, Copy)]
+pub(crate) enum Object {
+    Pool,
+    Stack,
+    SeatType,
+    User,
+    UserGroup,
+}
+
+/// Warns if a name was given but no such object exists. A caller who may not look the object up gets no warning.
+pub(crate) async fn unknown(client: &Client, object: Object, name: Option<&str>) {
+    let Some(name) = name else { return };
+    let (what, collection) = match object {
+        Object::Pool => ("pool", "pools"),
+        Object::Stack => ("stack", "stacks"),
+        Object::SeatType => ("seat type", "seats"),
+        Object::User => ("user", "users"),
+        Object::UserGroup => ("user group", "user-groups"),
+    };
+    if matches!(client.send(Request::get([collection, name])).await, Err(ClientError::Refused { status: 404, .. })) {
+        warn(&format!("{what} `{name}` does not exist"));
+    }
+}
+
+/// Warns about each `user:NAME` or `group:NAME` that does not exist.
+pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<String>) {
+    for principal in principals {
+        unknown(client, Object::User, principal.strip_prefix("user:")).await;
+        unknown(client, Object::UserGroup, principal.strip_prefix("group:")).await;
+    }
+}
+
+/// Warns if backups are scheduled but no node can make them.
+pub(crate) async fn backup_schedule(client: &Client) {
+    let attention = client.send(Request::get(["attention"])).await.and_then(|response| response.read::<Attention>());
+    for item in attention.into_iter().flat_map(|attention| attention.items) {
+        if item.kind == "no_backup_folder" {
+            warn(&format!("{}; {}", item.text, item.next_step));
+        }
+    }
+}
