@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Args;
 use quartermaster_agent::AgentSettings;
 use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Secret};
-use quartermaster_types::duration;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
 use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
 use super::exit::Cause;
 use super::{Failure, ask, print};
+use crate::warnings;
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
@@ -41,7 +41,7 @@ pub(super) struct ClientOptions {
     #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
     context: Option<String>,
     /// How long to try in total, such as 500ms, 15s or 2m
-    #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = duration::parse, default_value = "15s")]
+    #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = warnings::parse_duration, default_value = "15s")]
     timeout: Duration,
     /// Reason for the change, such as "order 4711"; the journal records it
     #[arg(long, global = true, value_name = "TEXT")]

@@ -60,6 +60,7 @@ mod usage;
 mod usage_history;
 mod user;
 mod user_group;
+mod warnings;
 
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,7 @@ use quartermaster_types::duration;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, new_credential};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -46,7 +47,7 @@ pub(super) struct Create {
     #[arg(long, default_value = "")]
     pub(super) label: String,
     /// Lifetime of the token, such as 12h or 90d
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     ttl: Option<Duration>,
     /// Prevent the token from creating tokens, passwords, users and tickets; it can still take seats
     #[arg(long)]
@@ -75,6 +76,7 @@ impl TokenCommand {
         let client = context.client.connect()?;
         match self {
             TokenCommand::List { owner } => {
+                warnings::unknown(&client, Object::User, owner.as_deref()).await;
                 let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
                 context.out.if_empty("no tokens found").list(&client.send(request).await?.json()?, &COLUMNS)
             }

@@ -30,7 +30,8 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationE
 /// the packaged files consist of them.
 pub(crate) fn empty_file(path: Option<&Path>) {
     // A pipe cannot be read twice.
-    if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty())) {
+    if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty()))
+    {
         warn(&format!("{} is empty", path.display()));
     }
 }

@@ -22,12 +22,12 @@ use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::name::hex;
 use quartermaster_replica::identity;
 use quartermaster_server::setup::{api_host, check_peer};
-use quartermaster_types::duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, Response, files, status};
+use crate::warnings;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -86,7 +86,7 @@ pub(super) enum ClusterCommand {
         /// Node id or name
         node: String,
         /// How long to wait for the node to catch up
-        #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "60s")]
+        #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "60s")]
         wait: Duration,
     },
     /// Remove a member permanently; its id is never used again

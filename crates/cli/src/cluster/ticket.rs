@@ -10,12 +10,12 @@ use quartermaster_replica::identity::{ClusterCa, Ticket};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::{EmptyDir, Grant, api_host, check_name, check_peer, with_loopback, write_joined};
-use quartermaster_types::duration;
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::next_step::NewNode;
 use crate::print::{self, Field, Kind};
+use crate::warnings;
 use crate::{Context, Failure, new_credential};
 
 const TICKET_EXAMPLES: &str = "\
@@ -33,7 +33,7 @@ pub(crate) struct TicketArgs {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// How long the ticket is valid
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "24h")]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "24h")]
     ttl: Duration,
     /// Host name or address for the API certificate, in addition to loopback; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]

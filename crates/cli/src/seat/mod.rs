@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, print};
+use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -238,9 +239,12 @@ impl SeatCommand {
                 .list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
             SeatCommand::Show { name } => out.one(&fetch(context, Request::get(["seats", &name])).await?, &TYPE),
             SeatCommand::Sessions { seat_type, holder, state } => {
+                let client = context.client.connect()?;
+                warnings::unknown(&client, Object::SeatType, seat_type.as_deref()).await;
+                warnings::unknown(&client, Object::User, holder.as_deref()).await;
                 let request = Request::get(["sessions"]).query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
-                out.if_empty("no sessions found").list(&fetch(context, request).await?, &SESSIONS)
+                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &SESSIONS)
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
