@@ -9,7 +9,7 @@ use quartermaster_client::types::Member;
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
-use quartermaster_replica::identity::{ClusterCa, Founding, Prepared, Secret, Ticket, TicketMember, wall_clock};
+use quartermaster_replica::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use quartermaster_server::setup::{
     SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex, with_loopback,
 };
@@ -121,7 +121,7 @@ impl Prepare {
         check_zone(&self.zone)?;
         let given = self.admin_password_file.as_deref().map(|file| ask::read_secret(file, "password")).transpose()?;
         let password = given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned()))?;
-        let mut founding = Some(Founding {
+        let mut bootstrap = Some(Bootstrap {
             name: self.name.clone(),
             zone: self.zone.clone(),
             admin: ADMIN.to_owned(),
@@ -136,8 +136,8 @@ impl Prepare {
             let identity = certify(&authority, own.id, &self.certified_hosts(own, Vec::new())?)?;
             let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
             let ticket = Ticket { cluster, node: own.id, secret, members, identity };
-            let purpose = if founding.is_some() { "found the cluster" } else { "join" };
-            rows.push(self.write(Prepared { ticket, founding: founding.take() }, purpose)?);
+            let purpose = if bootstrap.is_some() { "found the cluster" } else { "join" };
+            rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose)?);
         }
         let password_file =
             self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
@@ -198,7 +198,7 @@ impl Prepare {
             ticket.members.retain(|other| other.name != own.name);
             ticket.members.push(TicketMember { id: ticket.node, ..own });
             let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
-            match self.write(Prepared { ticket, founding: None }, purpose) {
+            match self.write(Prepared { ticket, bootstrap: None }, purpose) {
                 Ok(row) => rows.push(row),
                 Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
                 Err(failure) => return Err(failure),
@@ -218,8 +218,8 @@ impl Prepare {
     /// Returns true if the member's file would create a cluster without contacting any other node.
     fn can_create_alone(&self, member: &Member) -> bool {
         Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
-            let is_valid = |founding: &Founding| founding.until >= wall_clock().timestamp();
-            prepared.founding.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
+            let is_valid = |bootstrap: &Bootstrap| bootstrap.until >= wall_clock().timestamp();
+            prepared.bootstrap.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
         })
     }
 

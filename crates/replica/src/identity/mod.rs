@@ -20,7 +20,7 @@ pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
 pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site};
 pub use files::NodeIdentity;
-pub use prepared::{Founding, Prepared};
+pub use prepared::{Bootstrap, Prepared};
 use serde::{Deserialize, Serialize};
 pub use statement::{CurrentSigner, Signer, verify_signature, verify_statement};
 pub use ticket::{Ticket, TicketMember};

@@ -17,13 +17,13 @@ pub struct Prepared {
     /// The node's ticket. Its members include the node itself, and its secret is empty if the node has already joined.
     pub ticket: Ticket,
     /// Present only in the file of a new cluster's first node.
-    pub founding: Option<Founding>,
+    pub bootstrap: Option<Bootstrap>,
 }
 
 /// The initial settings of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Founding {
+pub struct Bootstrap {
     pub name: String,
     pub zone: String,
     pub admin: String,
@@ -46,7 +46,8 @@ struct PreparedFile {
     api_certificate: String,
     api_key: Secret,
     members: Vec<TicketMember>,
-    founding: Option<Founding>,
+    /// Released prepared files use this key for the bootstrap settings.
+    founding: Option<Bootstrap>,
 }
 
 impl Prepared {
@@ -66,7 +67,7 @@ impl Prepared {
             api_certificate: api.certificate,
             api_key: api.key,
             members,
-            founding: self.founding,
+            founding: self.bootstrap,
         };
         replace(path, &toml::to_string_pretty(&file).map_err(|error| IdentityError::unusable("prepared file", error))?)
     }
@@ -90,7 +91,7 @@ impl Prepared {
             return Err(bad("is damaged or was written by a newer version"));
         }
         let ticket = Ticket { cluster: file.cluster, node, secret: file.secret, members: file.members, identity };
-        Ok(Prepared { ticket, founding: file.founding })
+        Ok(Prepared { ticket, bootstrap: file.founding })
     }
 
     /// Returns this node's entry in the member list.

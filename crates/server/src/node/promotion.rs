@@ -33,7 +33,7 @@ pub(super) async fn run(replica: Replica, file: NodeFile, prepared: Option<Prepa
 
 async fn promote(replica: &Replica, file: &NodeFile, prepared: Option<&Prepared>) -> Result<(), Unavailable> {
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
-    if let Some(founder) = prepared.filter(|prepared| prepared.founding.is_some()) {
+    if let Some(founder) = prepared.filter(|prepared| prepared.bootstrap.is_some()) {
         invite(replica, founder, deadline).await?;
     }
     // A linearizable read ensures that the list of members is up to date.

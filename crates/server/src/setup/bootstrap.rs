@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_replica::identity::{Founding, Prepared, Ticket, TicketMember, wall_clock};
+use quartermaster_replica::identity::{Bootstrap, Prepared, Ticket, TicketMember, wall_clock};
 use tokio::time::{Instant, sleep};
 
 use super::dirs::{self, mark, remove};
@@ -70,8 +70,8 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
     let started = Instant::now();
     let mut last_logged = String::new();
     loop {
-        let attempt = match &prepared.founding {
-            Some(founding) => check_may_create(prepared, founding, called, started).await,
+        let attempt = match &prepared.bootstrap {
+            Some(bootstrap) => check_may_create(prepared, bootstrap, called, started).await,
             None if prepared.ticket.secret.reveal().is_empty() => {
                 Err(JoinError::Refused("the file is for a node that has already joined".to_owned()))
             }
@@ -97,8 +97,8 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
         sleep(RETRY_DELAY).await;
     }
     mark(&dir.join(FORMING))?;
-    match &prepared.founding {
-        Some(founding) => create_cluster(dir, prepared, founding, address),
+    match &prepared.bootstrap {
+        Some(bootstrap) => create_cluster(dir, prepared, bootstrap, address),
         None => write_joined(dir, &prepared.ticket, &address)
             .map(|file| tracing::info!(file.node, "this node has joined the cluster")),
     }
@@ -126,11 +126,11 @@ async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinErro
 /// existing cluster.
 async fn check_may_create(
     prepared: &Prepared,
-    founding: &Founding,
+    bootstrap: &Bootstrap,
     called: &AtomicBool,
     started: Instant,
 ) -> Result<(), JoinError> {
-    if wall_clock().timestamp() > founding.until {
+    if wall_clock().timestamp() > bootstrap.until {
         return Err(JoinError::Refused(
             "the prepared file is over a week old; if the cluster was never created, prepare it again".to_owned(),
         ));
@@ -160,17 +160,17 @@ async fn check_may_create(
 fn create_cluster(
     dir: &Path,
     prepared: &Prepared,
-    founding: &Founding,
+    bootstrap: &Bootstrap,
     address: NodeAddress,
 ) -> Result<(), SetupError> {
     let Ticket { cluster, identity, .. } = &prepared.ticket;
     let first = InitCluster {
         cluster_id: cluster.as_str().into(),
-        name: founding.name.as_str().into(),
-        zone: founding.zone.as_str().into(),
+        name: bootstrap.name.as_str().into(),
+        zone: bootstrap.zone.as_str().into(),
         node: address,
-        admin: founding.admin.as_str().into(),
-        password: founding.password.reveal().into(),
+        admin: bootstrap.admin.as_str().into(),
+        password: bootstrap.password.reveal().into(),
     };
     node::create(dir, Some(&first))?;
     let file = write_node(dir, identity, cluster, prepared.own().id, &first.node)?;
