@@ -288,7 +288,7 @@ class Day:
         self.estate.kill(self.estate.nodes[2])
         until("the majority is lost", lambda: "quorum_lost_ms" in self.estate.api().get("cluster?consistency=stale"))
         self.browser.press("Create pool")
-        self.browser.sees("has to wait")
+        self.browser.sees("not possible until")
         form = self.browser.driver.current_window_handle
         self.browser.driver.switch_to.new_window("tab")
         self.open("")

@@ -105,7 +105,7 @@ async fn unlocking_requires_manage_users_and_newer_rules() {
     let cluster = Cluster::new();
     create(&cluster, "ann").await;
     let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
-    assert!(status == 409 && text.contains("needs every node upgraded"), "{status} {text}");
+    assert!(status == 409 && text.contains("requires an upgrade of every node"), "{status} {text}");
 
     let cluster = upgraded();
     create(&cluster, "ann").await;

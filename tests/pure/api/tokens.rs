@@ -62,7 +62,7 @@ async fn nothing_new_is_written_before_rules_8() {
     let token = create(&estate, json!({"restricted": false})).await;
     let seq = estate.cluster.in_memory.view().state.heads.seq;
     let refused = estate.ask(409, "POST tokens", json!({"restricted": true})).await;
-    assert!(refused.to_string().contains("needs every node upgraded"), "{refused}");
+    assert!(refused.to_string().contains("requires an upgrade of every node"), "{refused}");
     use_token(&estate, &token).await;
     record(&estate).await;
     assert_eq!(estate.cluster.in_memory.view().state.heads.seq, seq);

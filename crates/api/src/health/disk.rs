@@ -87,8 +87,11 @@ mod tests {
             let past = ShortPast { days: 4, retention_days: 35, audit_bytes, retention_bytes, dropped_for_room };
             short_history(&Member { short_past: Some(past), ..n1() }).expect("an item").text
         };
-        assert!(text(false).starts_with("n1 keeps only 4 of 35 days; audit records take 89 MB of the 64 MB"));
-        assert!(text(true).ends_with("of 35 days: older usage records were dropped because a disk was nearly full"));
+        assert!(text(false).starts_with("n1 keeps only 4 of 35 days of history; audit records use 89 MB of the 64 MB"));
+        assert!(
+            text(true)
+                .ends_with("of 35 days of history: older usage records were dropped because a disk was nearly full")
+        );
         assert_eq!(items(&n1()).count(), 0);
     }
 
@@ -98,8 +101,8 @@ mod tests {
             let disk_forecast = Some(DiskForecast { days_left, bytes_per_day: 768 << 20, drops_records });
             fills_up(&Member { disk_forecast, ..n1() }).expect("an item").text
         };
-        assert!(text(13, false).ends_with("at 768 MB a day it is full in about 13 days, and the node stops"));
-        assert!(text(0, true).ends_with("within a day, and the oldest usage records are dropped early"));
+        assert!(text(13, false).ends_with("at 768 MB a day it will be full in about 13 days, and the node will stop"));
+        assert!(text(0, true).ends_with("within a day, and the oldest usage records will be dropped early"));
     }
 
     #[test]

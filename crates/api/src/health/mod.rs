@@ -125,12 +125,12 @@ mod tests {
         assert_eq!(with(Member { takes_writes: Some(true), sync_us: Some(500_000), ..member(3) }), (1, String::new()));
         for (third, can_lose, words) in [
             (Member { disk_hangs_ms: Some(2_500), ..member(3) }, 0, "the disk of node n3 has been unresponsive"),
-            (Member { takes_writes: Some(false), ..member(3) }, 0, "node n3 takes no writes"),
+            (Member { takes_writes: Some(false), ..member(3) }, 0, "node n3 does not accept writes"),
             (Member { takes_writes: Some(false), busy: true, ..member(3) }, 0, "node n3 is busy"),
             (
                 Member { snapshot_error: Some("too many files".into()), ..member(3) },
                 0,
-                "does not get it: too many files",
+                "cannot receive it: too many files",
             ),
             (Member { damaged_files: vec!["000007.sst".into()], ..member(3) }, 1, "n3 has damaged files (000007.sst)"),
         ] {
@@ -145,7 +145,10 @@ mod tests {
             [(1, Some(50_000)), (2, Some(1)), (3, None)].map(|(id, applied_seq)| Member { applied_seq, ..member(id) });
         let found = listed(&Cluster { members: members.into(), ..Cluster::default() });
         assert!(found.starts_with("no leader is known"), "{found}");
-        assert!(found.ends_with("under way; node n2 is behind by 49999 records; node n3 does not respond"), "{found}");
+        assert!(
+            found.ends_with("in progress; node n2 is behind by 49999 records; node n3 does not respond"),
+            "{found}"
+        );
     }
 
     #[test]
@@ -155,8 +158,8 @@ mod tests {
             next_upgrade_step(&Cluster { rules, members, ..Cluster::default() })
         };
         assert_eq!(step(5, [Some(5), Some(5)]), None);
-        assert_eq!(step(5, [Some(6), Some(5)]).as_deref(), Some("still to upgrade: n1"));
-        assert_eq!(step(5, [None, Some(6)]).as_deref(), Some("still to upgrade: n0"));
+        assert_eq!(step(5, [Some(6), Some(5)]).as_deref(), Some("upgrade the remaining nodes: n1"));
+        assert_eq!(step(5, [None, Some(6)]).as_deref(), Some("upgrade the remaining nodes: n0"));
         assert!(step(5, [Some(6), Some(6)]).is_some_and(|next| next.contains("--finalize")));
         assert_eq!(step(6, [Some(6), Some(6)]), None);
         assert_eq!(step(5, [None, None]), None, "older nodes");
