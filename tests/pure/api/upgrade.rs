@@ -33,7 +33,7 @@ async fn a_reason_is_refused_until_every_node_can_record_it() {
     let (response, text) =
         cluster.ask("PATCH", "/api/v1/settings", headers("order 4711"), "{\"retention_days\":40}").await;
     assert_eq!(response.status, 409, "{text}");
-    assert!(text.contains("a reason needs every node upgraded: `quartermaster cluster upgrade`"), "{text}");
+    assert!(text.contains("giving a reason requires an upgrade of every node"), "{text}");
     let (response, _) = cluster.ask("PATCH", "/api/v1/settings", headers(""), "{\"retention_days\":40}").await;
     assert_eq!(response.status, 200);
 }
@@ -84,7 +84,7 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
                 .await;
             let (response, text) = cluster.ask("POST", "/api/v1/licenses", headers(""), &document).await;
             assert_eq!(response.status, status, "{text}");
-            assert_eq!(text.contains("needs every node upgraded"), status == 409, "{text}");
+            assert_eq!(text.contains("requires an upgrade of every node"), status == 409, "{text}");
         }
     }
 }
