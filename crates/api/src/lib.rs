@@ -9,3 +9,4 @@ pub mod build_info;
 pub mod csv;
 pub mod fields;
 pub mod health;
+pub mod settings;

@@ -1,6 +1,7 @@
 //! The table of all console actions, grouped by screen.
 
 use quartermaster_api::fields::name;
+use quartermaster_api::settings::{self, Unit};
 use serde_json::json;
 
 use super::action::{Action, Confirm, Then, action};
@@ -75,34 +76,22 @@ pub(crate) const SEAT_RULES: &[Field] = &[
     field(name!(SeatRules.borrow_ms), "Maximum borrow time", Kind::Span, ""),
 ];
 
-pub(crate) const SETTINGS: &[Field] = &[
-    field(name!(Settings.zone), "Time zone", Kind::Name, "Such as Europe/Berlin. Its midnight ends the license day."),
-    field(
-        name!(Settings.retention_days),
-        "Days of usage records",
-        Kind::Number,
-        "Older records are dropped permanently.",
-    ),
-    field(
-        name!(Settings.retention_bytes),
-        "Room for usage records",
-        Kind::Bytes,
-        "Above this, the oldest day is dropped permanently.",
-    ),
-    field(name!(Settings.report_interval_ms), "Slaves report every", Kind::Span, ""),
-    field(name!(Settings.silent_after_ms), "A slave is silent after", Kind::Span, ""),
-    field(
-        name!(Settings.squash_threshold),
-        "Squash threshold",
-        Kind::Number,
-        "A report with more rows loses its hosts and sources.",
-    ),
-    field(name!(Settings.lockout_failures), "Wrong passwords until a lock-out", Kind::Number, ""),
-    field(name!(Settings.lockout_ms), "A lock-out lasts", Kind::Span, ""),
-    field(name!(Settings.session_ms), "A login lasts", Kind::Span, ""),
-    field(name!(Settings.backup_every_ms), "Back up every", Kind::Span, "0: no scheduled backups."),
-    field(name!(Settings.backup_keep), "Backups kept by each node", Kind::Number, ""),
-];
+pub(crate) const SETTINGS: &[Field] = &{
+    let mut fields = [const { field("", "", Kind::Name, "") }; settings::SETTINGS.len()];
+    let mut at = 0;
+    while at < fields.len() {
+        let setting = &settings::SETTINGS[at];
+        let kind = match setting.unit {
+            Unit::Zone => Kind::Name,
+            Unit::Count => Kind::Number,
+            Unit::Bytes => Kind::Bytes,
+            Unit::Duration | Unit::Interval => Kind::Span,
+        };
+        fields[at] = field(setting.field(), setting.label, kind, setting.help);
+        at += 1;
+    }
+    fields
+};
 
 const LICENSES: &[Action] = &[
     Action {

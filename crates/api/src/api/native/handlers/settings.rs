@@ -46,18 +46,7 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     // Since rules 7, the open day keeps its end.
     let moves = call.view().state.rules < RULES_7
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
-    let schedule = ChangeSchedule { every_ms: request.backup_every_ms, keep: request.backup_keep };
-    let settings = ChangeSettings {
-        zone: request.zone.map(Into::into),
-        retention_days: request.retention_days,
-        retention_bytes: request.retention_bytes,
-        report_interval_ms: request.report_interval_ms,
-        silent_after_ms: request.silent_after_ms,
-        squash_threshold: request.squash_threshold,
-        lockout_failures: request.lockout_failures,
-        lockout_ms: request.lockout_ms,
-        session_ms: request.session_ms,
-    };
+    let (settings, schedule) = domain_changes(&request);
     let command = if schedule == ChangeSchedule::default() {
         Command::ChangeSettings(settings)
     } else if call.view().state.rules < RULES_6 {
@@ -78,6 +67,24 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         settings.day_ends = None;
     }
     Ok(response(&settings))
+}
+
+/// Converts a request to the arguments of its command.
+#[must_use]
+pub fn domain_changes(request: &schema::SettingsChanges) -> (ChangeSettings, ChangeSchedule) {
+    let schedule = ChangeSchedule { every_ms: request.backup_every_ms, keep: request.backup_keep };
+    let settings = ChangeSettings {
+        zone: request.zone.as_deref().map(Into::into),
+        retention_days: request.retention_days,
+        retention_bytes: request.retention_bytes,
+        report_interval_ms: request.report_interval_ms,
+        silent_after_ms: request.silent_after_ms,
+        squash_threshold: request.squash_threshold,
+        lockout_failures: request.lockout_failures,
+        lockout_ms: request.lockout_ms,
+        session_ms: request.session_ms,
+    };
+    (settings, schedule)
 }
 
 fn response(settings: &schema::Settings) -> Response {
