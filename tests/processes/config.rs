@@ -14,11 +14,11 @@ use serde_json::{Map, Value, json};
 use crate::harness::{Cluster, PASSWORD};
 use crate::node::binary;
 
-const PRUNE: &str = "--prune=roles,users,user_groups,pools,seats";
+pub(crate) const PRUNE: &str = "--prune=roles,users,user_groups,pools,seats";
 const STACK_GB: u64 = 100;
 const SEATS: u64 = 6;
 
-fn licensed() -> Cluster {
+pub(crate) fn licensed() -> Cluster {
     let cluster = Cluster::start(1);
     let seats = json!([{"type": "sim", "count": SEATS}]);
     cluster.install(&cluster.signed(&json!({"label": "all", "quota": format!("{STACK_GB}GB"), "seats": seats})));
@@ -33,16 +33,16 @@ fn command(cluster: &Cluster, address: SocketAddr, arguments: &[&str]) -> Comman
     command
 }
 
-fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
+pub(crate) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
     command(cluster, cluster.nodes[0].api, arguments).output().expect("the binary under test runs")
 }
 
-fn apply(cluster: &Cluster, text: impl AsRef<[u8]>, flags: &[&str]) -> Output {
+pub(crate) fn apply(cluster: &Cluster, text: impl AsRef<[u8]>, flags: &[&str]) -> Output {
     fs::write(cluster.path("cluster.toml"), text).expect("written");
     run(cluster, &[&["config", "apply", "cluster.toml"], flags].concat())
 }
 
-fn export(cluster: &Cluster) -> String {
+pub(crate) fn export(cluster: &Cluster) -> String {
     String::from_utf8(run(cluster, &["config", "export"]).stdout).expect("text")
 }
 
@@ -233,21 +233,25 @@ fn a_bad_file_is_refused_with_its_line_before_anything_changes() {
     let before = writes(&cluster);
     for (rest, line, words) in [
         ("[pools.web]\nqouta = '1GB'", 3, "unknown field `qouta`"),
-        ("[pools.web]\nquota = '1,5GB'", 3, "bytes are needed"),
+        ("[pools.web]\nquota = '1,5GB'", 3, "expected a size"),
         ("[pools.web]\nslaves = []", 2, "needs a quota"),
-        ("[pools.web]\nquota = '101GB'", 3, "101 GB of its 100 GB"),
-        ("[pools.web]\nquota = 'MAX'", 3, "has MAX too"),
-        ("[pools.web]\nquota = 1\nstack = 'gold'", 4, "no license gives a stack"),
+        ("[pools.web]\nquota = '101GB'", 3, "101 GB, but its quota is 100 GB"),
+        ("[pools.web]\nquota = 'MAX'", 3, "also has the quota MAX"),
+        ("[pools.web]\nquota = 1\nstack = 'gold'", 4, "no license provides a stack"),
         ("[pools.'a/b']\nquota = 1", 2, "a/b"),
-        ("[pools.a]\nquota = 1\nslaves = ['s']\n[pools.b]\nquota = 1\nslaves = [\n't',\n's']", 9, "pool a names s too"),
-        ("[users.u]\nroles = ['opertor']", 3, "no role opertor"),
+        (
+            "[pools.a]\nquota = 1\nslaves = ['s']\n[pools.b]\nquota = 1\nslaves = [\n't',\n's']",
+            9,
+            "pool a also lists s",
+        ),
+        ("[users.u]\nroles = ['opertor']", 3, "role opertor, which would not exist"),
         ("[users.u]\npassword_file = 'absent'", 3, "absent"),
-        ("[user_groups.g]\nmembers = ['nobody']", 3, "no user nobody"),
-        ("[roles.admin]\nrights = []", 2, "built in"),
-        ("[seats.sim]\nreserve = { 'group:lab' = 1 }", 3, "no group:lab"),
-        ("[seats.sim]\nreserve = { 'user:admin' = 7 }", 3, "there are 6"),
+        ("[user_groups.g]\nmembers = ['nobody']", 3, "user nobody would not exist"),
+        ("[roles.admin]\nrights = []", 2, "built-in"),
+        ("[seats.sim]\nreserve = { 'group:lab' = 1 }", 3, "group:lab would not exist"),
+        ("[seats.sim]\nreserve = { 'user:admin' = 7 }", 3, "only 6 are licensed"),
         ("[seats.sim]\nlease = '1s'", 3, "lease"),
-        ("[seats.other]", 2, "no license gives seats"),
+        ("[seats.other]", 2, "no license provides seats"),
         ("[settings]\nzone = 'UTC'\nretention_days = 1", 4, "retention_days"),
         ("[settings]\nzone = 'Mars/Base'", 3, "no such zone"),
         ("keys = ['password']", 2, "password"),

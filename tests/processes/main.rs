@@ -8,6 +8,7 @@ mod backups;
 mod checksums;
 mod clocks;
 mod config;
+mod config_rights;
 mod contexts;
 mod curl;
 mod damage;

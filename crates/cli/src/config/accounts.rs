@@ -4,22 +4,25 @@ use std::collections::BTreeMap;
 
 use quartermaster_client::types::{NewUser, NewUserGroup, RoleRights, UserChanges};
 use quartermaster_client::{Request, Secret};
-use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_USER_GROUPS};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_MEMBER_CHANGES, MAX_USER_GROUPS};
 use quartermaster_core::domain::account::{MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS};
 use quartermaster_core::domain::name::check_new_name;
+use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::NEWEST_RULES;
 
 use super::file::{Fault, Objects, User, UserGroup, all, fault, get};
+use super::order::{AccountStep, Effect, names, rights};
 use super::plan::{Goal, refused};
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::role::right;
 
-/// The passwords of the users that are to be created.
+/// The passwords of the users to create.
 pub(super) type Passwords = BTreeMap<String, Secret>;
 
 impl Goal<'_> {
-    /// Whether there is such an object at the end.
+    /// Returns true if the object exists after the plan has run.
     fn keeps<T>(self, kind: Kind, (wanted, found): (&Objects<T>, &Objects<T>), name: &str) -> bool {
         get(wanted, name).is_some() || (get(found, name).is_some() && !self.prune.contains(&kind))
     }
@@ -32,85 +35,160 @@ impl Goal<'_> {
         self.keeps(Kind::UserGroups, (&self.wanted.user_groups, &self.found.config.user_groups), name)
     }
 
+    /// Makes the request that creates an object fail if somebody else has created it since it was read.
+    fn put(self, is_new: bool, request: Request) -> Request {
+        if is_new && !self.found.etags.is_empty() { request.if_absent() } else { request }
+    }
+
     fn keeps_role(self, name: &str) -> bool {
-        self.found.builtin_roles.contains(name)
+        self.found.builtin_roles.contains_key(name)
             || self.keeps(Kind::Roles, (&self.wanted.roles, &self.found.config.roles), name)
     }
 }
 
-/// The steps before those of pools and seats, and those after them: deletions, and the caller's own account, which may
-/// lose the rights that the other steps need.
-pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<(Vec<Step>, Vec<Step>), Fault> {
+/// Returns the steps for roles, users and user groups, which `order` then sorts.
+pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<AccountStep>, Fault> {
     check_counts(goal)?;
     check(goal)?;
-    let (wanted, found) = (goal.wanted, &goal.found.config);
-    let put = |is_new: bool, request: Request| {
-        if is_new && !goal.found.etags.is_empty() { request.if_absent() } else { request }
-    };
-    let (mut first, mut own) = (Vec::new(), Vec::new());
+    let wanted = goal.wanted;
+    let found = &goal.found.config;
+    let mut steps = Vec::new();
     for (name, role) in all(&wanted.roles) {
         let before = get(&found.roles, name);
-        first.extend(Step::towards((Kind::Roles, name), (before, role), || {
-            put(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)))
+        let request = || goal.put(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)));
+        steps.extend(Step::towards((Kind::Roles, name), (before, role), request).map(|step| {
+            let (grants, revokes) = compare(before.map(|role| &role.rights), Some(&role.rights));
+            let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights(&role.rights) };
+            AccountStep { step, command, effect: Effect::of(grants, revokes) }
         }));
     }
     for (name, user) in all(&wanted.users) {
-        let steps = user_steps(name, (get(&found.users, name), user), passwords.get(name));
-        if *name == goal.found.caller { &mut own } else { &mut first }.extend(steps.into_iter().flatten());
+        let before = get(&found.users, name);
+        let created = User { disabled: Some(false), ..user.clone() };
+        steps.extend(before.is_none().then(|| create_user(name, user, passwords.get(name))).flatten());
+        steps.extend(edit_user(name, before.unwrap_or(&created), user));
     }
     for (name, group) in all(&wanted.user_groups) {
-        let before = get(&found.user_groups, name);
-        first.extend(Step::towards((Kind::UserGroups, name), (before, group), || {
-            // The request replaces the whole group, so fields that the file omits are sent with their current values.
-            let current = before.cloned().unwrap_or_default();
-            let whole = NewUserGroup {
-                roles: Vec::from_iter(group.roles.clone().or(current.roles).unwrap_or_default()),
-                members: Vec::from_iter(group.members.clone().or(current.members).unwrap_or_default()),
-            };
-            put(before.is_none(), Request::put_user_group(name, &whole))
-        }));
+        steps.extend(group_steps(goal, name, group));
     }
-    let delete = |kind, name: &str, request: fn(&str) -> Request| Step::new(Action::Delete, kind, name, request(name));
-    // Groups go first: deleting a member would change their versions.
-    let groups = all(&found.user_groups).filter(|(name, _)| !goal.keeps_group(name));
-    let users = all(&found.users).filter(|(name, _)| !goal.keeps_user(name));
-    let roles = all(&found.roles).filter(|(name, _)| !goal.keeps_role(name));
-    let last = groups.map(|(name, _)| delete(Kind::UserGroups, name, Request::delete_user_group));
-    let last = last.chain(users.map(|(name, _)| delete(Kind::Users, name, Request::delete_user))).chain(own);
-    Ok((first, last.chain(roles.map(|(name, _)| delete(Kind::Roles, name, Request::delete_role))).collect()))
+    let mut delete = |kind, name: &str, request: fn(&str) -> Request, command| {
+        let step = Step::new(Action::Delete, kind, name, request(name));
+        steps.push(AccountStep { step, command, effect: Effect::Deletes });
+    };
+    for (name, _) in all(&found.user_groups).filter(|(name, _)| !goal.keeps_group(name)) {
+        let command = UserCommand::DeleteUserGroup { name: name.as_str().into() };
+        delete(Kind::UserGroups, name, Request::delete_user_group, command);
+    }
+    for (name, _) in all(&found.users).filter(|(name, _)| !goal.keeps_user(name)) {
+        delete(Kind::Users, name, Request::delete_user, UserCommand::DeleteUser { name: name.as_str().into() });
+    }
+    for (name, _) in all(&found.roles).filter(|(name, _)| !goal.keeps_role(name)) {
+        delete(Kind::Roles, name, Request::delete_role, UserCommand::DeleteRole { name: name.as_str().into() });
+    }
+    Ok(steps)
 }
 
-fn user_steps(name: &str, (found, wanted): (Option<&User>, &User), password: Option<&Secret>) -> [Option<Step>; 2] {
-    let roles = wanted.roles.clone().map(Vec::from_iter);
-    // In the file, an empty string removes the restriction. In the API, null does.
-    let slave = wanted.slave.clone().filter(|slave| !slave.is_empty());
-    let source = wanted.source.clone().filter(|source| !source.is_empty());
-    let created = User { disabled: Some(false), ..wanted.clone() };
-    let create = found.is_none().then(|| {
-        let user = NewUser {
-            roles: roles.clone().unwrap_or_default(),
-            slave: slave.clone(),
-            source: source.clone(),
-            ..NewUser::new(name, password.map_or("", Secret::expose))
-        };
-        let shown = User { disabled: None, slave: slave.clone(), source: source.clone(), ..wanted.clone() };
-        Step::towards((Kind::Users, name), (None, &shown), || Request::create_user(&user))
-    });
-    let change = Step::towards((Kind::Users, name), (found.or(Some(&created)), wanted), || {
+/// Returns whether `after` adds names, and whether it removes names. `None` for `after` leaves the list unchanged.
+fn compare(before: Option<&Names>, after: Option<&Names>) -> (bool, bool) {
+    match (before, after) {
+        (_, None) => (false, false),
+        (None, Some(_)) => (true, false),
+        (Some(before), Some(after)) => (!after.is_subset(before), !before.is_subset(after)),
+    }
+}
+
+/// In the file, an empty string removes a restriction. In the API, null does.
+fn restriction(written: Option<&String>) -> Option<String> {
+    written.filter(|name| !name.is_empty()).cloned()
+}
+
+fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<AccountStep> {
+    let roles = wanted.roles.clone().unwrap_or_default();
+    let slave = restriction(wanted.slave.as_ref());
+    let source = restriction(wanted.source.as_ref());
+    let command = UserCommand::CreateUser {
+        name: name.into(),
+        // The rules only require that there is a hash.
+        password: "-".into(),
+        roles: names(&roles),
+        slave: slave.as_deref().map(Into::into),
+    };
+    let shown = User { disabled: None, slave: slave.clone(), source: source.clone(), ..wanted.clone() };
+    let user = NewUser {
+        roles: Vec::from_iter(roles),
+        slave,
+        source,
+        ..NewUser::new(name, password.map_or("", Secret::expose))
+    };
+    let step = Step::towards((Kind::Users, name), (None, &shown), || Request::create_user(&user))?;
+    Some(AccountStep { step, command, effect: Effect::Grants })
+}
+
+fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
+    let slave = wanted.slave.is_some().then(|| restriction(wanted.slave.as_ref()));
+    let step = Step::towards((Kind::Users, name), (Some(before), wanted), || {
         // Older nodes reject `source`, so it is only sent when it changes.
-        let changes_source = wanted.source.is_some() && found.is_some_and(|found| found.source != wanted.source);
+        let changes_source = wanted.source.is_some() && before.source != wanted.source;
         let changes = UserChanges {
-            roles,
+            roles: wanted.roles.clone().map(Vec::from_iter),
             disabled: wanted.disabled,
-            slave: wanted.slave.is_some().then_some(slave),
-            source: changes_source.then_some(source),
+            slave: slave.clone(),
+            source: changes_source.then(|| restriction(wanted.source.as_ref())),
         };
         Request::edit_user(name, &changes)
-    });
-    [create.flatten(), change]
+    })?;
+    let command = UserCommand::EditUser {
+        name: name.into(),
+        roles: wanted.roles.as_ref().map(names),
+        disabled: wanted.disabled,
+        slave: slave.map(|slave| slave.map(Into::into)),
+    };
+    let (grants, revokes) = compare(before.roles.as_ref(), wanted.roles.as_ref());
+    let disables = wanted.disabled == Some(true) && before.disabled != Some(true);
+    Some(AccountStep { step, command, effect: Effect::of(grants, revokes || disables) })
 }
 
-/// What is pruned counts, too, because it is deleted last.
+/// Returns the steps for one group. Members join before others leave, so that nobody who moves between two groups is in
+/// neither, and no step changes more members than the cluster accepts at once.
+fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountStep> {
+    let mut before = get(&goal.found.config.user_groups, name).cloned();
+    let current = before.clone().unwrap_or_default();
+    let old = current.members.unwrap_or_default();
+    let new = wanted.members.as_ref().unwrap_or(&old);
+    let joining: Vec<&String> = new.difference(&old).collect();
+    let leaving: Vec<&String> = old.difference(new).collect();
+    let has_room = old.len() + joining.len() <= MAX_GROUP_MEMBERS;
+    let moves = if has_room { [&joining, &leaving] } else { [&leaving, &joining] };
+    let mut members = old.clone();
+    let mut stages: Vec<UserGroup> = Vec::new();
+    for chunk in moves.into_iter().flat_map(|users| users.chunks(MAX_MEMBER_CHANGES)) {
+        members = &members ^ &chunk.iter().copied().cloned().collect();
+        stages.push(UserGroup { roles: None, members: Some(members.clone()) });
+    }
+    stages.pop();
+    stages.push(wanted.clone());
+    let mut effect = Effect::Grants;
+    let mut steps = Vec::new();
+    for stage in stages {
+        // The request replaces the whole group, so it carries the current values of the fields that do not change.
+        let previous = before.clone().unwrap_or_default();
+        let (gains_roles, loses_roles) = compare(previous.roles.as_ref(), stage.roles.as_ref());
+        let (gains_members, loses_members) = compare(previous.members.as_ref(), stage.members.as_ref());
+        effect = effect.max(Effect::of(gains_roles || gains_members, loses_roles || loses_members));
+        let roles = stage.roles.clone().or(previous.roles).unwrap_or_default();
+        let members = stage.members.clone().or(previous.members).unwrap_or_default();
+        let step = Step::towards((Kind::UserGroups, name), (before.as_ref(), &stage), || {
+            let whole = NewUserGroup { roles: Vec::from_iter(roles.clone()), members: Vec::from_iter(members.clone()) };
+            goal.put(before.is_none(), Request::put_user_group(name, &whole))
+        });
+        let command = UserCommand::PutUserGroup { name: name.into(), roles: names(&roles), members: names(&members) };
+        steps.extend(step.map(|step| AccountStep { step, command, effect }));
+        before = Some(UserGroup { roles: Some(roles), members: Some(members) });
+    }
+    steps
+}
+
+/// Checks the limits on objects. Pruned objects count, too, because they are deleted last.
 fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
     fn count<T>(wanted: &Objects<T>, found: &Objects<T>) -> usize {
         all(found).count() + all(wanted).filter(|(name, _)| get(found, name).is_none()).count()
@@ -119,7 +197,7 @@ fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
     for (key, what, count, limit) in [
         (
             "roles",
-            "roles, with the built-in ones",
+            "roles, including the built-in ones",
             count(&wanted.roles, &found.roles) + goal.found.builtin_roles.len(),
             MAX_ROLES,
         ),
@@ -143,8 +221,8 @@ fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
 fn check(goal: Goal<'_>) -> Result<(), Fault> {
     let (wanted, found) = (goal.wanted, &goal.found.config);
     for (name, role) in all(&wanted.roles) {
-        if goal.found.builtin_roles.contains(name) {
-            return Err(fault(&["roles", name], format!("role {name} is built in, and cannot be changed")));
+        if goal.found.builtin_roles.contains_key(name) {
+            return Err(fault(&["roles", name], format!("built-in role {name} cannot be changed")));
         }
         check_name("roles", "role", name, get(&found.roles, name))?;
         for one in &role.rights {
@@ -154,6 +232,10 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     for (name, user) in all(&wanted.users) {
         if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
             check_new_name(NEWEST_RULES, "source", source).map_err(refused(&["users", name, "source"]))?;
+            if !goal.found.rules.binds_users_to_sources() {
+                let what = "binding a user to a source requires a cluster upgrade: run quartermaster cluster upgrade";
+                return Err(fault(&["users", name, "source"], what));
+            }
         }
     }
     let users = all(&wanted.users).chain(all(&found.users)).filter(|(name, _)| goal.keeps_user(name));
@@ -171,13 +253,13 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     }
     for (name, UserGroup { members, .. }) in all(&wanted.user_groups) {
         if let Some(member) = members.iter().flatten().find(|member| !goal.keeps_user(member)) {
-            return Err(fault(&["user_groups", name, "members", member], format!("there would be no user {member}")));
+            return Err(fault(&["user_groups", name, "members", member], format!("user {member} would not exist")));
         }
     }
     Ok(())
 }
 
-/// Checks the name of an object, if that is new.
+/// Checks the name of an object if the object is new.
 pub(super) fn check_name<T>(key: &str, what: &str, name: &str, found: Option<&T>) -> Result<(), Fault> {
     if found.is_some() { Ok(()) } else { check_new_name(NEWEST_RULES, what, name).map_err(refused(&[key, name])) }
 }
@@ -188,7 +270,7 @@ fn check_roles(goal: Goal<'_>, [key, name]: [&str; 2], roles: Option<&Names>) ->
     }
     match roles.into_iter().flatten().find(|role| !goal.keeps_role(role)) {
         Some(role) => {
-            Err(fault(&[key, name, "roles", role], format!("there would be no role {role}, which {name} has")))
+            Err(fault(&[key, name, "roles", role], format!("{name} has the role {role}, which would not exist")))
         }
         None => Ok(()),
     }

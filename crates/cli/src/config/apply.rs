@@ -1,54 +1,59 @@
-//! `config apply`: checks a file, shows its plan, and carries it out.
+//! `config apply`: validates a file, prints the plan, and executes it.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::time::Moment;
 use quartermaster_types::quantity::counted;
+use quartermaster_types::text::{is_blank_toml, literal_name_warning};
 use serde_json::{Value, json};
 
 use super::accounts::Passwords;
 use super::file::{self, Config, Fault, fault};
 use super::found::{Etags, Found};
 use super::inputs::{self, NewLicense};
+use super::order::{self, Ordered};
 use super::plan::{self, Goal};
+use super::settings;
 use super::step::{Action, Kind, Step};
 use crate::labels::Slaves;
 use crate::print::{self, Field};
 use crate::{Context, Exit, Failure, ask, files, toml_file};
 
-/// Without a terminal, a line tells of the progress after this many steps.
-const STEPS_A_LINE: usize = 500;
+/// Without a terminal, a progress line is printed after this many steps.
+const STEPS_PER_LINE: usize = 500;
 
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
-    /// The configuration in TOML, - for standard input; the files that it names are relative to it
+    /// Configuration file in TOML, or - for standard input; paths in it are relative to the file
     file: PathBuf,
-    /// Change nothing; exit code 8 if the cluster differs from the file
+    /// Only compare; exit with code 8 if the cluster differs from the file
     #[arg(long)]
     check: bool,
-    /// Delete what the file does not name, of these kinds; seat types get their default rules
+    /// Delete the objects of these kinds that are not in the file; seat types are reset to the default rules
     #[arg(long, value_name = "KIND[,KIND…]", value_delimiter = ',')]
     prune: Vec<Kind>,
-    /// Do not ask before deleting; only a terminal is asked
+    /// Skip the confirmation prompt for deletions
     #[arg(short, long)]
     yes: bool,
 }
 
-/// A file that was checked against the cluster.
+/// The result of checking a file against the cluster.
 struct Plan {
     wanted: Config,
     passwords: Passwords,
     etags: Etags,
-    /// Settings, keys and licenses.
+    /// The steps for settings, keys and licenses.
     first: Vec<Step>,
-    /// The rest, for what the licenses are expected to bring.
+    /// The remaining steps, planned as if the licenses were already installed.
     objects: Vec<Step>,
+    /// The reason why the cluster would refuse one of the steps, or why it would lock the caller out.
+    obstacle: Option<Failure>,
+    warnings: Vec<String>,
 }
 
-/// Why there is no plan.
+/// The reason why no plan could be made.
 enum NoPlan {
     File(Fault),
     Cluster(Failure),
@@ -73,6 +78,13 @@ impl Apply {
         let located = |fault: Fault| bad((fault.line_in(&text), fault.what));
         let wanted = file::parse(&text).map_err(|fault| bad(fault).hint("nothing was changed"))?;
         self.check_prune(&wanted)?;
+        if is_blank_toml(&text) {
+            print::say(&format!("warning: {} is empty", self.file.display()));
+        }
+        let literal = inputs::slave_names(&wanted).filter(|name| *name != "*");
+        for warning in literal.filter_map(|name| literal_name_warning("slave", name)) {
+            print::say(&format!("warning: {warning}"));
+        }
         let client = context.client.connect()?;
         let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
             NoPlan::File(fault) => located(fault).hint("nothing was changed"),
@@ -81,24 +93,31 @@ impl Apply {
         let steps: Vec<&Step> = plan.first.iter().chain(&plan.objects).collect();
         show(context, &steps)?;
         let (count, deletions) = (steps.len(), steps.iter().filter(|step| step.action == Action::Delete).count());
+        plan.warnings.iter().for_each(|warning| print::say(&format!("warning: {warning}")));
         if self.check && count > 0 {
             let differs = format!("the cluster differs from the file by {}", counted(count as u64, "step"));
-            return Err(Failure::new(Exit::Differs, differs).hint("apply it without --check"));
+            return Err(Failure::new(Exit::Differs, differs).hint("run it without --check to apply the changes"));
+        }
+        if let Some(obstacle) = plan.obstacle {
+            return Err(obstacle);
         }
         if count == 0 || context.client.is_dry_run() {
             return Ok(());
         }
-        let question = format!("apply this, and delete {}?", counted(deletions as u64, "object"));
+        let question = format!("apply this plan and delete {}?", counted(deletions as u64, "object"));
         ask::confirm(&question, self.yes || deletions == 0 || !ask::is_terminal())?;
-        let Plan { wanted, passwords, mut etags, first, mut objects } = plan;
+        let Plan { wanted, passwords, mut etags, first, mut objects, .. } = plan;
         let installs = first.iter().any(|step| step.kind == Kind::Licenses);
         let mut progress = Progress { bar: print::bar(count as u64, "applying"), done: 0, all: count };
         progress.run(&client, first, &mut etags).await?;
         if installs {
-            // Licenses create pools and seat types. What was read before keeps its version.
+            // Licenses create pools and seat types, so plan again. Objects that were read earlier keep that version.
             let found = Found::read(&client, reads_accounts(&client, &wanted).await?).await?;
             let again = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords);
-            objects = again.map_err(|fault| located(fault).hint("settings, keys and licenses were applied"))?;
+            let applied = "settings, keys and licenses were applied";
+            let again = again.map_err(|fault| located(fault).hint(applied))?;
+            again.obstacle.map_or(Ok(()), |obstacle| Err(obstacle.hint(applied)))?;
+            objects = again.steps;
             etags = found.etags.into_iter().chain(etags).collect();
             progress.all = progress.done + objects.len();
         }
@@ -108,50 +127,68 @@ impl Apply {
         Ok(())
     }
 
-    /// A file without a kind says nothing about it, so that pruning would be a mistake.
+    /// Rejects pruning a section that is missing from the file, which is almost certainly a mistake.
     fn check_prune(&self, wanted: &Config) -> Result<(), Failure> {
         let named = super::step::fields(wanted);
         let mut kinds = self.prune.iter().map(|kind| print::shown(kind, print::Kind::Plain));
         kinds.find(|kind| !named.contains_key(kind)).map_or(Ok(()), |kind| {
-            let hint = format!("to have none at all, write an empty table [{kind}]");
-            Err(Failure::usage(format!("--prune {kind}: the file has no {kind}")).hint(hint))
+            let hint = format!("to delete all of them, add an empty table [{kind}]");
+            Err(Failure::usage(format!("--prune {kind}: the file has no [{kind}] section")).hint(hint))
         })
     }
 
     async fn plan(&self, client: &Client, mut wanted: Config) -> Result<Plan, NoPlan> {
         let dir = files::parent(&self.file);
         let mut found = Found::read(client, reads_accounts(client, &wanted).await?).await?;
-        let now = Moment(client.cluster().await?.time.millis());
+        let now = found.now;
         let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
         inputs::resolve_slaves(&mut wanted, &found, Slaves::read(client, &names).await?)?;
-        let mut first = plan::settings(&wanted.settings, &found.config.settings)?;
+        let mut first = settings::steps(&wanted.settings, &found)?;
         let (trusting, keys) = inputs::keys(&wanted, &found, dir)?;
         first.extend(trusting);
         for new in inputs::licenses((&wanted, &found, dir), &keys, now)? {
             try_out(client, &found, &new).await?;
-            // Cluster time is that of the last entry, so a license that was just signed may be ahead of it.
+            // Cluster time is the time of the last log entry, so a license that was just signed may start after it.
             found.expect(&new.license, new.license.starts <= now.max(crate::now()));
             first.push(new.step());
         }
         let passwords = inputs::passwords(&wanted, &found, dir)?;
         let objects = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords)?;
-        Ok(Plan { wanted, passwords, etags: found.etags, first, objects })
+        let warnings = warnings(&found, &objects);
+        let obstacle = order::missing_right(&found, first.iter().chain(&objects.steps)).or(objects.obstacle);
+        Ok(Plan { wanted, passwords, etags: found.etags, first, objects: objects.steps, obstacle, warnings })
     }
 }
 
-/// Seat rules name users and groups, which are checked if the caller may read them.
+/// Returns the consequences of a plan that its steps do not show.
+fn warnings(found: &Found, plan: &Ordered) -> Vec<String> {
+    let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
+    let mut warnings: Vec<String> = deleted
+        .filter(|step| found.used_pools.contains(&step.name))
+        .map(|step| {
+            format!("pool {} has usage today, which is not carried over to another pool", print::plain(&step.name))
+        })
+        .collect();
+    if !plan.lost.is_empty() && plan.obstacle.is_none() {
+        let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
+        warnings.push(format!("your own account loses these rights: {}", lost.join(", ")));
+    }
+    warnings
+}
+
+/// Returns true if accounts must be read, or can be read to check the names in seat rules.
 async fn reads_accounts(client: &Client, wanted: &Config) -> Result<bool, Failure> {
     let has_accounts = wanted.roles.is_some() || wanted.users.is_some() || wanted.user_groups.is_some();
     Ok(has_accounts || client.whoami().await?.rights.iter().any(|right| right == Right::ManageUsers.name()))
 }
 
-/// Asks the cluster whether it would take a license: it may have revoked it, or have a newer issue.
+/// Installs a license as a dry run, because the cluster may have revoked it or have a newer issue.
 async fn try_out(client: &Client, found: &Found, new: &NewLicense) -> Result<(), NoPlan> {
     if found.keys.iter().all(|key| Some(&*key.id) != new.license.key.as_deref()) {
         return Ok(());
     }
     match client.send(new.request().query("dry_run", true)).await {
-        // whoever only checks for differences may lack the right
+        // A caller who only runs `--check` may lack the right to install licenses.
         Ok(_) | Err(ClientError::Refused { status: 403, .. }) => Ok(()),
         Err(ClientError::Refused { error, .. }) => Err(fault(&["licenses", &new.file], error.message).into()),
         Err(error) => Err(error.into()),
@@ -182,7 +219,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// Sends each step for the version that was read, or that the step before it left.
+    /// Sends each step as a conditional write, on the version that was read or that the previous step returned.
     async fn run(&mut self, client: &Client, steps: Vec<Step>, etags: &mut Etags) -> Result<(), Failure> {
         self.bar.set_length(self.all as u64);
         for step in steps {
@@ -196,7 +233,7 @@ impl Progress {
             etags.extend(reply["etag"].as_str().map(|etag| (object, etag.to_owned())));
             self.done += 1;
             self.bar.inc(1);
-            if self.bar.is_hidden() && self.done.is_multiple_of(STEPS_A_LINE) {
+            if self.bar.is_hidden() && self.done.is_multiple_of(STEPS_PER_LINE) {
                 print::say(&format!("{} of {} steps", self.done, self.all));
             }
         }
@@ -205,9 +242,11 @@ impl Progress {
 
     fn stopped(&self, step: &Step, failure: Failure) -> Failure {
         self.bar.finish_and_clear();
-        let ([action, kind, name, _], done, left) = (step.words(), self.done, self.all - self.done);
+        let left = self.all - self.done;
         print::say(&format!(
-            "stopped at \"{action} {kind} {name}\": {done} done, {left} left; the next run goes on from there"
+            "stopped at \"{}\": {} done, {left} left; run it again to continue",
+            step.title(),
+            self.done
         ));
         failure
     }

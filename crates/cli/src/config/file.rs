@@ -1,15 +1,16 @@
-//! The configuration file: what it may hold, and the line of a fault in it. What is absent stays as it is.
+//! The format of a configuration file, and the line numbers of errors in it. Absent keys are left unchanged.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use quartermaster_types::text::without_values;
+use quartermaster_types::text::{lookalike, without_values};
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
-use super::values::{Allowed, Bytes, Names, Quota, Span};
+use super::settings::Settings;
+use super::values::{Allowed, Names, Quota, Span};
 
-/// The objects of one kind by name. `None` if the file does not speak of the kind.
+/// The objects of one kind by name, or `None` if the file has no such section.
 pub(super) type Objects<T> = Option<BTreeMap<String, T>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +18,7 @@ pub(super) type Objects<T> = Option<BTreeMap<String, T>>;
 pub(super) struct Config {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) keys: Vec<Key>,
-    /// Files.
+    /// Paths of license files.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) licenses: Vec<String>,
     pub(super) settings: Settings,
@@ -29,27 +30,10 @@ pub(super) struct Config {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a key is a file's name, or a table with label and public_key")]
+#[serde(untagged, deny_unknown_fields, expecting = "expected a file name, or a table with label and public_key")]
 pub(super) enum Key {
     File(String),
     Inline { label: String, public_key: String },
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Settings {
-    pub(super) zone: Option<String>,
-    pub(super) retention_days: Option<u32>,
-    pub(super) retention_bytes: Option<Bytes>,
-    pub(super) report_interval: Option<Span>,
-    pub(super) silent_after: Option<Span>,
-    pub(super) squash_threshold: Option<u32>,
-    pub(super) lockout_failures: Option<u32>,
-    pub(super) lockout: Option<Span>,
-    pub(super) session: Option<Span>,
-    pub(super) backup_every: Option<Span>,
-    pub(super) backup_keep: Option<u32>,
-    pub(super) policies: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,11 +47,11 @@ pub(super) struct Role {
 pub(super) struct User {
     pub(super) roles: Option<Names>,
     pub(super) disabled: Option<bool>,
-    /// Empty for any slave.
+    /// The only slave that the user may report for; empty for any slave.
     pub(super) slave: Option<String>,
-    /// Empty if it is bound to none.
+    /// The source that the user is bound to; empty for none.
     pub(super) source: Option<String>,
-    /// Read only to create the user.
+    /// Only read when the user is created.
     #[serde(skip_serializing)]
     pub(super) password_file: Option<PathBuf>,
 }
@@ -105,7 +89,7 @@ pub(super) struct SeatType {
     pub(super) reserve: Option<BTreeMap<String, u64>>,
 }
 
-/// What is wrong with a file, and where: the keys that lead there, and at last perhaps an item of a list.
+/// An error in a file. `at` is the path of keys that leads to it, optionally followed by a list item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) at: Vec<String>,
@@ -116,14 +100,17 @@ pub(super) fn fault(at: &[&str], what: impl ToString) -> Fault {
     Fault { at: at.iter().map(|key| (*key).to_owned()).collect(), what: what.to_string() }
 }
 
-/// Reads a file's text. An error has its line.
+/// Parses a file. An error includes the line number.
 pub(super) fn parse(text: &str) -> Result<Config, (usize, String)> {
-    toml::from_str(text)
-        .map_err(|error| (line(text, error.span().unwrap_or_default().start), without_values(error.message())))
+    toml::from_str(text).map_err(|error| {
+        let number = line(text, error.span().unwrap_or_default().start);
+        let cause = text.lines().nth(number - 1).and_then(lookalike).map(|cause| format!(" ({cause})"));
+        (number, without_values(error.message()) + &cause.unwrap_or_default())
+    })
 }
 
 impl Fault {
-    /// The line of as much of its way as the file has.
+    /// Returns the line number of the longest prefix of the path that exists in the file.
     pub(super) fn line_in(&self, text: &str) -> usize {
         let Ok(root) = DeTable::parse(text).map(|root| DeValue::Table(root.into_inner())) else { return 1 };
         let (mut value, mut start) = (&root, 0);
@@ -149,7 +136,7 @@ fn line(text: &str, byte: usize) -> usize {
     text.bytes().take(byte).filter(|byte| *byte == b'\n').count() + 1
 }
 
-/// The objects of a kind, if any.
+/// Iterates over the objects of a section, which may be absent.
 pub(super) fn all<T>(objects: &Objects<T>) -> impl DoubleEndedIterator<Item = (&String, &T)> {
     objects.iter().flatten()
 }

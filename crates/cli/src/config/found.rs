@@ -1,16 +1,18 @@
-//! What a cluster has, in the terms of the configuration file.
+//! Reads the cluster's current configuration into the types of the configuration file.
 
 use std::collections::BTreeMap;
 
 use quartermaster_client::{Client, Request, types};
+use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
 use quartermaster_core::domain::pool::AUTOMATIC_PREFIX;
 use quartermaster_core::domain::seat::rules::SeatRules;
+use quartermaster_core::domain::time::Moment;
 
-use super::file::{Config, Key, Pool, Role, SeatType, Settings, User, UserGroup};
+use super::file::{Config, Key, Pool, Role, SeatType, User, UserGroup};
 use super::step::Kind;
-use super::values::{Allowed, Bytes, Names, Quota, Span};
+use super::values::{Allowed, Names, Quota, Span};
 use crate::Failure;
 
 /// The versions of objects, by kind and name. Empty before rules 7.
@@ -18,34 +20,60 @@ pub(super) type Etags = BTreeMap<(Kind, String), String>;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Found {
-    /// All that can be changed, with every field.
+    /// Every object that can be changed, with all its fields.
     pub(super) config: Config,
     pub(super) etags: Etags,
     pub(super) caller: String,
+    /// The caller's rights.
+    pub(super) rights: Names,
+    /// True if the caller uses a token that cannot create users. Only known if accounts were read.
+    pub(super) is_restricted: bool,
+    pub(super) rules: u32,
+    /// The cluster time.
+    pub(super) now: Moment,
+    /// The number of accounts that the valid licenses allow, if any license limits it.
+    pub(super) licensed_accounts: Option<u64>,
+    /// The pools that have usage today.
+    pub(super) used_pools: Names,
     pub(super) keys: Vec<types::Key>,
     pub(super) licenses: Vec<types::License>,
-    pub(super) builtin_roles: Names,
+    pub(super) builtin_roles: BTreeMap<String, Names>,
     pub(super) fixed_pools: Names,
-    /// The volume of each stack that can have pools of one's own.
+    /// The quota of each stack in which pools can be created.
     pub(super) stacks: BTreeMap<String, u64>,
-    /// The seats of each type.
+    /// The number of seats of each type.
     pub(super) seats: BTreeMap<String, u64>,
 }
 
 impl Found {
-    /// Reads the cluster. Accounts need the right `manage_users`, so they are read only on request.
+    /// Reads the cluster. Accounts are optional, because reading them requires the right `manage_users`.
     pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<Found, Failure> {
-        let (caller, keys, licenses) =
-            (client.whoami().await?.username, client.list("keys").await?, client.licenses().await?);
-        let mut found = Found { caller, keys, licenses, ..Found::default() };
+        let identity = client.whoami().await?;
+        let cluster = client.cluster().await?;
+        let licenses = client.licenses().await?;
+        let mut found = Found {
+            caller: identity.username,
+            rights: Names::from_iter(identity.rights),
+            rules: cluster.rules,
+            now: Moment(cluster.time.millis()),
+            keys: client.list("keys").await?,
+            licensed_accounts: licensed_accounts(&licenses),
+            licenses,
+            ..Found::default()
+        };
         let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
         found.config.keys =
             trusted.map(|key| Key::Inline { label: key.label.clone(), public_key: key.public_key.clone() }).collect();
         let mut all = client.settings().await?;
         found.note(Kind::Settings, "", all.etag.take());
-        found.config.settings = settings(all);
+        found.config.settings = all.into();
         if with_accounts {
             found.read_accounts(client).await?;
+            if let Some(id) = identity.token_id {
+                let own = Request::get(["tokens"]).query("user", &found.caller).query("limit", MAX_TOKENS_PER_USER);
+                let tokens: types::Page<types::Token> = client.send(own).await?.read()?;
+                found.is_restricted = tokens.items.iter().any(|token| token.id == id && token.restricted);
+            }
         }
         found.read_pools(client).await?;
         found.config.seats = Some(BTreeMap::new());
@@ -73,12 +101,12 @@ impl Found {
         for role in client.list::<types::Role>("roles").await? {
             self.note(Kind::Roles, &role.name, role.etag);
             if role.builtin {
-                self.builtin_roles.insert(role.name);
+                self.builtin_roles.insert(role.name, Names::from_iter(role.rights));
             } else {
                 roles.insert(role.name, Role { rights: Names::from_iter(role.rights) });
             }
         }
-        // Members come with the users, after the groups' versions: a change in between makes a version stale.
+        // Members are read with the users, after the groups' versions, so a change in between makes a version stale.
         for group in client.list::<types::UserGroup>("user-groups").await? {
             self.note(Kind::UserGroups, &group.name, group.etag);
             groups.insert(
@@ -110,6 +138,7 @@ impl Found {
                 self.fixed_pools.insert(pool.name);
                 continue;
             }
+            self.used_pools.extend((pool.used_bytes > 0).then(|| pool.name.clone()));
             self.note(Kind::Pools, &pool.name, pool.etag);
             let (quota, slaves) =
                 (Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)), Some(Names::from_iter(pool.slaves)));
@@ -122,7 +151,7 @@ impl Found {
         Ok(())
     }
 
-    /// Adds what installing a license will bring, so that the plan can be checked before anything changes.
+    /// Adds the stacks, pools and seats of a license, so that the plan can be checked before it is installed.
     pub(super) fn expect(&mut self, license: &License, has_started: bool) {
         for meter in license.meters().filter(|meter| *meter.group == *POOLABLE_GROUP) {
             let stack = meter.stack.to_ascii_lowercase();
@@ -135,6 +164,9 @@ impl Found {
             let volume = self.stacks.entry(stack).or_default();
             *volume = volume.saturating_add(if has_started { meter.quota_bytes } else { 0 });
         }
+        if let Some(grant) = license.account_grant() {
+            *self.licensed_accounts.get_or_insert(0) += if has_started { grant.seats + grant.soft_seats } else { 0 };
+        }
         for grant in license.seat_grants() {
             self.config.seats.get_or_insert_default().entry(grant.seat_type.to_string()).or_insert_with(new_seat_type);
             let seats = self.seats.entry(grant.seat_type.to_string()).or_default();
@@ -143,24 +175,17 @@ impl Found {
     }
 }
 
-fn settings(all: types::Settings) -> Settings {
-    Settings {
-        zone: Some(all.zone),
-        retention_days: Some(all.retention_days),
-        retention_bytes: Some(Bytes(all.retention_bytes)),
-        report_interval: Some(Span(all.report_interval_ms)),
-        silent_after: Some(Span(all.silent_after_ms)),
-        squash_threshold: Some(all.squash_threshold),
-        lockout_failures: Some(all.lockout_failures),
-        lockout: Some(Span(all.lockout_ms)),
-        session: Some(Span(all.session_ms)),
-        backup_every: all.backup_every_ms.map(Span),
-        backup_keep: all.backup_keep,
-        policies: Some(all.policies),
-    }
+fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
+    let grants = licenses.iter().flat_map(|license| {
+        license.terms.iter().filter_map(|term| {
+            let types::Term::Accounts { accounts, soft_accounts, .. } = term else { return None };
+            Some(if license.state == types::LicenseState::Valid { accounts + soft_accounts } else { 0 })
+        })
+    });
+    grants.reduce(u64::saturating_add)
 }
 
-/// A type for which nobody has set anything.
+/// Returns a seat type with the default rules.
 pub(super) fn new_seat_type() -> SeatType {
     seat_type(quartermaster_api::api::native::seat_rules(&SeatRules::default()))
 }

@@ -1,4 +1,4 @@
-//! What a configuration file refers to: keys, licenses and passwords in other files, and slaves by their labels.
+//! Resolves the references in a configuration file: key, license and password files, and the labels of slaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -22,7 +22,7 @@ use super::values::Names;
 use crate::labels::Slaves;
 use crate::{ask, files, key, print};
 
-/// A license of the file that is not installed.
+/// A license in the file that is not installed yet.
 pub(super) struct NewLicense {
     pub(super) file: String,
     pub(super) license: License,
@@ -39,7 +39,7 @@ impl NewLicense {
     }
 }
 
-/// The steps that trust keys, and all keys that are trusted after them.
+/// Returns the steps that trust new keys, and all keys that are trusted afterwards.
 pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
     let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
     let trusted =
@@ -58,11 +58,11 @@ pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<St
         if trusted.contains_key(&key.id) {
             continue;
         }
-        // A timer must not undo what somebody did after a key was stolen.
+        // A scheduled run must not trust a key again that somebody distrusted because it was stolen.
         if found.keys.iter().any(|known| *known.id == *key.id) {
             return Err(fault(
                 &at,
-                format!("key {} was distrusted: take it out, or run quartermaster key trust", key.id),
+                format!("key {} was distrusted: remove it from the file, or run quartermaster key trust", key.id),
             ));
         }
         check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
@@ -72,7 +72,7 @@ pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<St
     Ok((steps, trusted))
 }
 
-/// The licenses that are to be installed. Expired ones are left out.
+/// Returns the licenses to install. Expired ones are skipped.
 pub(super) fn licenses(
     (wanted, found, dir): (&Config, &Found, &Path),
     keys: &Map<Name, TrustedKey>,
@@ -85,22 +85,19 @@ pub(super) fn licenses(
             files::read_text(&dir.join(file), MAX_DOCUMENT_BYTES).map_err(|failure| fault(&at, failure.message))?;
         let license = signing::read_license(&text, keys).map_err(|problem| fault(&at, format!("{file}: {problem}")))?;
         if license.expires <= now {
-            print::say(&format!("warning: {file} has expired, and is left out"));
+            print::say(&format!("warning: {file} has expired and is skipped"));
             continue;
         }
         if !seen.insert(license.id) {
             continue;
         }
-        // Of these a cluster has one at a time, so that two would replace each other at every run.
+        // A cluster holds only one license per product or series, so two would replace each other on every run.
         let series =
             license.terms.iter().filter_map(|term| if let Term::Issue(issue) = term { Some(issue) } else { None });
         let place = product_of(&license).map(|format| signing::format_name(format).to_owned());
         let place = place.into_iter().chain(series.map(|issue| format!("series {}", issue.series))).next();
         if let Some(other) = place.and_then(|place| places.insert(place, file)) {
-            return Err(fault(
-                &at,
-                format!("{file} and {other} replace each other: name only the one that is to be valid"),
-            ));
+            return Err(fault(&at, format!("{file} and {other} replace each other: remove one of them")));
         }
         if found.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
             new.push(NewLicense { file: file.clone(), license });
@@ -109,7 +106,7 @@ pub(super) fn licenses(
     Ok(new)
 }
 
-/// A user without a `password_file` gets a password that nobody knows.
+/// Returns the passwords of new users. A user without a `password_file` gets a random one.
 pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Passwords, Fault> {
     let new = all(&wanted.users).filter(|(name, _)| get(&found.config.users, name).is_none());
     let read = |name: &str, file: &Path| {
@@ -124,13 +121,13 @@ pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Pa
     .collect()
 }
 
-/// All names of slaves in a configuration.
+/// Returns all slave names in a configuration.
 pub(super) fn slave_names(config: &Config) -> impl Iterator<Item = &String> {
     let in_pools = all(&config.pools).flat_map(|(_, pool)| pool.slaves.iter().flatten());
     in_pools.chain(all(&config.users).filter_map(|(_, user)| user.slave.as_ref())).filter(|name| !name.is_empty())
 }
 
-/// Puts ids, as the cluster spells them, in the place of labels and of other spellings.
+/// Replaces labels and alternative spellings with the IDs that the cluster uses.
 pub(super) fn resolve_slaves(wanted: &mut Config, found: &Found, mut slaves: Slaves) -> Result<(), Fault> {
     slave_names(&found.config).for_each(|id| slaves.add_id(id));
     let id = |at: &[&str], name: &str| {

@@ -5,9 +5,11 @@ mod apply;
 mod file;
 mod found;
 mod inputs;
+mod order;
 mod plan;
 mod pools;
 mod seats;
+mod settings;
 mod step;
 mod values;
 
@@ -23,7 +25,7 @@ Examples:
   quartermaster config apply cluster.toml --prune pools,roles --reason 'commit 1a2b'
   quartermaster config apply cluster.toml --check
 
-The file has the names and units of the flags:
+Keys and units in the file match the flags:
   keys = [\"issuer.pem.pub\"]
   licenses = [\"licenses/2027.lic\"]
   [pools.web]
@@ -34,11 +36,11 @@ The file has the names and units of the flags:
   reserve = { \"group:lab\" = 5 }";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum ConfigCommand {
     /// Print the cluster's configuration, without secrets
     Export,
-    /// Make the cluster match a file; what the file does not name stays
+    /// Make the cluster match a file; objects that are not in the file are left unchanged
     Apply(apply::Apply),
 }
 
@@ -55,7 +57,7 @@ async fn export(context: &Context) -> Result<(), Failure> {
     let found = found::Found::read(&context.client.connect()?, true).await?;
     let text = toml::to_string_pretty(&found.config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =
-        "# Licenses are secrets, and are not exported. Name their files: licenses = [\"2027.lic\"]\n".to_owned();
+        "# Licenses are secrets and are not exported. List their files instead: licenses = [\"2027.lic\"]\n".to_owned();
     for license in &found.licenses {
         head += &format!("#   {} {}\n", license.id, plain(&license.label));
     }

@@ -1,4 +1,4 @@
-//! The steps for pools. All give up what they lose before any takes more, so that every step fits its stack.
+//! The steps for pools. All pools shrink before any pool grows, so that no step exceeds the stack's quota.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::plan::{Goal, refused};
 use super::step::{Action, Kind, Step};
 use super::values::{Names, Quota};
 
-/// The stack of a new pool that names none, as in `pool create`.
+/// The default stack of a new pool, as in `pool create`.
 const DEFAULT_STACK: &str = "enterprise";
 
 /// Pools with all their fields, by name.
@@ -56,18 +56,18 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         steps.extend(between.as_ref().and_then(|between| step(name, before, between)));
         taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
     }
-    // MAX is refused once nothing is left
+    // The cluster refuses MAX once no quota is left, so that pool goes first.
     taking.sort_by_key(|(is_sized, _)| *is_sized);
     steps.extend(taking.into_iter().map(|(_, step)| step));
     Ok(steps)
 }
 
-/// A pool that has given up what it loses. One that gains nothing is at its end.
+/// Returns a pool after it has released the quota and slaves that it loses. If it gains nothing, that is its final state.
 fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
     let quota = match (before.is_max(), later.is_max()) {
         (true, false) if has_max => Some(Quota::Bytes(0)),
         (false, false) if later.sized() < before.sized() => later.quota,
-        // what it leaves is needed by those that grow, and they come after it
+        // The pools that grow need what it releases, and their steps come later.
         _ => before.quota,
     };
     let slaves = before.slaves.as_ref().zip(later.slaves.as_ref()).map(|(before, later)| before & later);
@@ -76,7 +76,7 @@ fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
 }
 
 fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
-    // a new pool's empty description is not worth a word
+    // The plan does not mention the empty description of a new pool.
     let description = later.description.clone().filter(|text| before.is_some() || !text.is_empty());
     Step::towards((Kind::Pools, name), (before, &Pool { description, ..later.clone() }), || {
         let quota = if later.is_max() { QuotaWord::max() } else { QuotaWord::Bytes(later.sized()) };
@@ -91,13 +91,13 @@ fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
     })
 }
 
-/// All pools that there are at the end.
+/// Returns all pools that exist after the plan has run.
 fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
     let (found, prunes, mut end) = (&goal.found.config.pools, goal.prune.contains(&Kind::Pools), Pools::new());
     for (name, wanted) in all(&goal.wanted.pools) {
         let before = get(found, name);
         if goal.found.fixed_pools.contains(name) {
-            return Err(fault(&["pools", name], format!("pool {name} comes with its license, and cannot be changed")));
+            return Err(fault(&["pools", name], format!("pool {name} belongs to its license and cannot be changed")));
         }
         check_name("pools", "pool", name, before)?;
         let (wanted, old) = (wanted.clone(), before.cloned().unwrap_or_default());
@@ -105,11 +105,11 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         if !goal.found.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
             return Err(fault(
                 &["pools", name, "stack"],
-                format!("no license gives a stack {stack} that can have pools"),
+                format!("no license provides a stack {stack} in which pools can be created"),
             ));
         }
         if before.is_some_and(|before| before.stack() != stack) && !prunes {
-            let what = format!("pool {name} is in stack {}; --prune pools deletes it there first", old.stack());
+            let what = format!("pool {name} is in stack {}; use --prune pools to delete and recreate it", old.stack());
             return Err(fault(&["pools", name, "stack"], what));
         }
         let quota = wanted.quota.or(old.quota).ok_or_else(|| fault(&["pools", name], "a new pool needs a quota"))?;
@@ -122,7 +122,7 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
         end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description: Some(description) });
     }
-    // An automatic pool is pruned only if the file gives its part to another.
+    // An automatic pool is only pruned if the file gives its MAX or its `*` to another pool.
     let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
     let replaced: Names = end.values().filter(takes_rest).map(|pool| pool.stack().to_owned()).collect();
     for (name, pool) in all(found) {
@@ -133,13 +133,13 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
     if end.len() + goal.found.fixed_pools.len() > MAX_POOLS {
         return Err(fault(
             &["pools"],
-            format!("there would be more than {MAX_POOLS} pools, with those that licenses bring"),
+            format!("there would be more than {MAX_POOLS} pools, including those that licenses create"),
         ));
     }
     Ok(end)
 }
 
-/// The pools that the file does not name, then those that it names: a conflict is found at the line of the second.
+/// Sorts the pools in the file last, so that a conflict is reported at a line of the file.
 fn in_order<'a>(goal: Goal<'_>, end: &'a Pools<'a>) -> Vec<(&'a str, &'a Pool)> {
     let mut pools: Vec<_> = end.iter().map(|(name, pool)| (*name, pool)).collect();
     pools.sort_by_key(|(name, _)| get(&goal.wanted.pools, name).is_some());
@@ -154,19 +154,23 @@ fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
         if let Some(other) = pool.is_max().then(|| max.insert(pool.stack(), name)).flatten() {
             return Err(fault(
                 &["pools", name, "quota"],
-                format!("pool {other} has MAX too: change it here, or prune it"),
+                format!("pool {other} also has the quota MAX: change it in the file, or prune it"),
             ));
         }
     }
-    // After a license has expired, pools may add up to more than their stack. They can stay so, but not grow.
+    // After a license has expired, the pools may exceed their stack's quota. They may stay that way, but not grow.
     for (name, pool) in end {
         let before = get(&goal.found.config.pools, name).filter(|before| before.stack == pool.stack);
         let grows =
             before.is_none_or(|before| before.quota != pool.quota && (pool.is_max() || before.sized() < pool.sized()));
         let (sum, stack) = (sums[pool.stack()], goal.found.stacks.get(pool.stack()).copied().unwrap_or_default());
         if grows && ((sum > stack && pool.sized() > 0) || (sum >= stack && pool.is_max())) {
-            let what =
-                format!("the pools of stack {} would take {} of its {}", pool.stack(), volume(sum), volume(stack));
+            let what = format!(
+                "the pools of stack {} would add up to {}, but its quota is {}",
+                pool.stack(),
+                volume(sum),
+                volume(stack)
+            );
             return Err(fault(&["pools", name, "quota"], what));
         }
     }
@@ -178,7 +182,10 @@ fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
     for (name, pool) in in_order(goal, end) {
         let before = get(&goal.found.config.pools, name).and_then(|before| before.slaves.as_ref());
         if pool.slaves().filter(|slave| *slave != "*").count() > MAX_NAMED_SLAVES {
-            return Err(fault(&["pools", name, "slaves"], format!("a pool names at most {MAX_NAMED_SLAVES} slaves")));
+            return Err(fault(
+                &["pools", name, "slaves"],
+                format!("a pool can list at most {MAX_NAMED_SLAVES} slaves"),
+            ));
         }
         for slave in pool.slaves() {
             let at = ["pools", name, "slaves", slave];
@@ -186,7 +193,7 @@ fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
                 name::check_name("slave", slave).map_err(refused(&at))?;
             }
             if let Some(other) = named.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name) {
-                return Err(fault(&at, format!("pool {other} names {slave} too: change it here, or prune it")));
+                return Err(fault(&at, format!("pool {other} also lists {slave}: change it in the file, or prune it")));
             }
         }
     }

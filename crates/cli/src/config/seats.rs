@@ -10,19 +10,23 @@ use serde_json::json;
 use super::file::{Fault, SeatType, all, fault, get};
 use super::found::new_seat_type;
 use super::plan::{Goal, refused};
-use super::step::{Kind, Step};
+use super::step::{Kind, Step, fields};
 
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let found = &goal.found.config.seats;
     for (name, wanted) in all(&goal.wanted.seats) {
-        let missing = || fault(&["seats", name], format!("no license gives seats of type {name}"));
+        let missing = || fault(&["seats", name], format!("no license provides seats of type {name}"));
         check(goal, name, (get(found, name).ok_or_else(missing)?, wanted))?;
     }
-    // a type lives as long as its licenses, so pruning only resets it
+    // A seat type exists as long as its licenses do, so pruning only resets its rules.
     let reset = goal.prune.contains(&Kind::Seats).then(new_seat_type);
     let mut steps = Vec::new();
     for (name, before) in all(found) {
-        let Some(wanted) = get(&goal.wanted.seats, name).or(reset.as_ref()) else { continue };
+        let Some(wanted) = get(&goal.wanted.seats, name).or(reset.as_ref()) else {
+            check_references(goal, name, before, &SeatType::default())?;
+            continue;
+        };
+        check_references(goal, name, before, wanted)?;
         let rules = SeatType { reserve: None, ..wanted.clone() };
         steps.extend(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
         if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
@@ -49,7 +53,7 @@ fn request(name: &str, rules: &SeatType) -> Request {
     Request::set_seat_rules(name, &changes)
 }
 
-/// Those that shrink come first.
+/// Returns the steps for reservations, with those that shrink first.
 fn reservations(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<String, u64>) -> Vec<Step> {
     let seats = |all: &BTreeMap<String, u64>, whom: &str| all.get(whom).copied().unwrap_or_default();
     let mut whose: Vec<&String> =
@@ -64,7 +68,7 @@ fn reservations(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<St
     whose.into_iter().filter_map(step).collect()
 }
 
-/// The users and groups that a type names, each with the key that it stands under.
+/// Returns the users and groups that a seat type names, each with the key under which it appears.
 fn principals(of: &SeatType) -> impl Iterator<Item = (&'static str, &String)> {
     let allowed = of.allow.iter().flat_map(|allowed| allowed.0.iter().flatten()).map(|whom| ("allow", whom));
     let denied = of.deny.iter().flatten().map(|whom| ("deny", whom));
@@ -72,21 +76,39 @@ fn principals(of: &SeatType) -> impl Iterator<Item = (&'static str, &String)> {
     allowed.chain(denied).chain(priorities).chain(of.reserve.iter().flatten().map(|(whom, _)| ("reserve", whom)))
 }
 
+/// Rejects rules that would name a user or group that does not exist at the end. The cluster accepts any name, so a ban
+/// on a misspelled or deleted group would silently have no effect.
+fn check_references(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &SeatType) -> Result<(), Fault> {
+    let found = &goal.found.config;
+    if found.users.is_none() {
+        return Ok(());
+    }
+    let written = fields(wanted);
+    let kept = principals(before).filter(|(key, _)| !written.contains_key(*key));
+    for (key, whom) in principals(wanted).chain(kept) {
+        let (existed, exists) = match Principal::parse(whom) {
+            Some(Principal::User(user)) => (get(&found.users, &user).is_some(), goal.keeps_user(&user)),
+            Some(Principal::Group(group)) => (get(&found.user_groups, &group).is_some(), goal.keeps_group(&group)),
+            None => continue,
+        };
+        let at = ["seats", name, key, whom];
+        if existed && !exists {
+            let what = format!("{whom} would be deleted, but `{key}` of seat type {name} still refers to it");
+            return Err(fault(&at, what));
+        }
+        // A reference that was dangling before stays allowed, so that an exported file can be applied.
+        if !exists && principals(before).all(|known| known != (key, whom)) {
+            return Err(fault(&at, format!("{whom} would not exist")));
+        }
+    }
+    Ok(())
+}
+
 fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -> Result<(), Fault> {
-    let knows_accounts = goal.found.config.users.is_some();
     let mut listed = SeatRules::default();
     for (key, whom) in principals(wanted) {
-        let at = ["seats", name, key, whom];
-        let principal =
-            Principal::parse(whom).ok_or_else(|| fault(&at, format!("{whom} is neither user:NAME nor group:NAME")))?;
-        let exists = match &principal {
-            Principal::User(user) => goal.keeps_user(user),
-            Principal::Group(group) => goal.keeps_group(group),
-        };
-        // The cluster takes any name, so that a misspelt one would go unnoticed.
-        if knows_accounts && !exists && principals(before).all(|known| known != (key, whom)) {
-            return Err(fault(&at, format!("there would be no {whom}")));
-        }
+        let invalid = || fault(&["seats", name, key, whom], format!("expected user:NAME or group:NAME, found {whom}"));
+        let principal = Principal::parse(whom).ok_or_else(invalid)?;
         listed.deny.extend((key != "reserve").then_some(principal));
     }
     rules::check(&listed).map_err(refused(&["seats", name]))?;
@@ -104,11 +126,14 @@ fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -
     if sum > count && kept().any(|(whom, seats)| *seats > had(whom)) {
         return Err(fault(
             &["seats", name, "reserve"],
-            format!("{sum} seats would be reserved, but there are {count}"),
+            format!("{sum} seats would be reserved, but only {count} are licensed"),
         ));
     }
     if kept().count() > MAX_RESERVATIONS {
-        return Err(fault(&["seats", name, "reserve"], format!("a type has at most {MAX_RESERVATIONS} reservations")));
+        return Err(fault(
+            &["seats", name, "reserve"],
+            format!("a seat type can have at most {MAX_RESERVATIONS} reservations"),
+        ));
     }
     Ok(())
 }

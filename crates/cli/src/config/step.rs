@@ -1,4 +1,4 @@
-//! One write of a plan, and what it changes.
+//! One write of a plan, with the fields that it changes.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use serde_json::{Map, Value};
 
 use crate::print::{self, cell, plain};
 
-/// How many of the names that join or leave a list are shown.
-const NAMED: usize = 3;
+/// Maximum number of added or removed names that a change shows.
+const MAX_NAMES_SHOWN: usize = 3;
 
-/// The kinds of objects, by their keys in the file. `--prune` takes some.
+/// The kinds of objects, named like their sections in the file. `--prune` accepts some of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 #[value(rename_all = "snake_case")]
@@ -49,7 +49,7 @@ pub(super) struct Step {
     pub(super) request: Request,
 }
 
-/// A field that differs, as the file writes it.
+/// A field that differs, with its values as the file writes them.
 #[derive(Debug, Serialize)]
 pub(super) struct Change {
     field: String,
@@ -58,7 +58,7 @@ pub(super) struct Change {
 }
 
 impl Step {
-    /// Takes an object from what was `found` to what is `wanted`; `None` if it is there.
+    /// Returns the step that changes an object from `found` to `wanted`, or `None` if they already match.
     pub(super) fn towards<T: Serialize>(
         (kind, name): (Kind, &str),
         (found, wanted): (Option<&T>, &T),
@@ -79,7 +79,12 @@ impl Step {
         Step { action, kind, name: name.to_owned(), changes: Vec::new(), request }
     }
 
-    /// Its action, kind, name and changes, for people.
+    /// Returns a short description, such as `delete pools web`.
+    pub(super) fn title(&self) -> String {
+        self.words()[..3].join(" ").trim_end().to_owned()
+    }
+
+    /// Returns the action, kind, name and changes as table cells.
     pub(super) fn words(&self) -> [String; 4] {
         let changes: Vec<String> = self.changes.iter().map(Change::words).collect();
         let word = print::Kind::Plain;
@@ -95,10 +100,11 @@ impl Change {
             let [old, new]: [BTreeSet<&str>; 2] =
                 [before, after].map(|list| list.as_array().into_iter().flatten().filter_map(Value::as_str).collect());
             let signed = |sign, names: Vec<&&str>| {
-                let more = (names.len() > NAMED).then(|| format!("{sign}{} more", names.len() - NAMED));
+                let more =
+                    (names.len() > MAX_NAMES_SHOWN).then(|| format!("{sign}{} more", names.len() - MAX_NAMES_SHOWN));
                 names
                     .into_iter()
-                    .take(NAMED)
+                    .take(MAX_NAMES_SHOWN)
                     .map(|name| format!("{sign}{}", plain(name)))
                     .chain(more)
                     .collect::<Vec<_>>()
@@ -115,7 +121,7 @@ impl Change {
     }
 }
 
-/// The fields of an object that have a value.
+/// Returns the fields of an object that are not null.
 pub(super) fn fields(object: &impl Serialize) -> Map<String, Value> {
     let Value::Object(mut fields) = serde_json::json!(object) else { return Map::new() };
     fields.retain(|_, value| !value.is_null());

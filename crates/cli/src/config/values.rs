@@ -1,5 +1,5 @@
-//! Values of a configuration file. Each is read as its flag reads it, and written in one way, so that equal ones compare
-//! as equal.
+//! The values in a configuration file. Each is parsed like its flag and written in one canonical form, so that equal
+//! values compare equal.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,7 @@ use toml::Value;
 
 pub(super) type Names = BTreeSet<String>;
 
-/// Bytes: a number, or a text such as `"64GB"`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Value", into = "String")]
-pub(super) struct Bytes(pub(super) u64);
-
-/// Bytes a day, or `"MAX"`.
+/// Bytes per day, or `"MAX"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Value", into = "String")]
 pub(super) enum Quota {
@@ -28,32 +23,18 @@ pub(super) enum Quota {
 #[serde(try_from = "Value", into = "String")]
 pub(super) struct Span(pub(super) u64);
 
-/// Who may have seats: a list, or `"all"`.
+/// The users and groups that may take seats: a list, or `"all"`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Value", into = "Value")]
 pub(super) struct Allowed(pub(super) Option<Names>);
 
-/// A number or a text, as a flag would get it.
+/// Returns a number or string as it would be passed to a flag.
 fn as_flag(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-impl TryFrom<Value> for Bytes {
-    type Error = String;
-
-    fn try_from(value: Value) -> Result<Bytes, String> {
-        quantity::bytes(&as_flag(&value)).map(Bytes).map_err(|_reason| "bytes are needed, such as \"50GB\"".to_owned())
-    }
-}
-
-impl From<Bytes> for String {
-    fn from(Bytes(bytes): Bytes) -> String {
-        quantity::exact(bytes)
-    }
-}
-
 impl Quota {
-    /// What it takes of its stack.
+    /// Returns the share of the stack's quota that the pool reserves.
     pub(super) const fn sized(self) -> u64 {
         match self {
             Quota::Max => 0,
@@ -69,7 +50,9 @@ impl TryFrom<Value> for Quota {
         if as_flag(&value).trim().eq_ignore_ascii_case("max") {
             return Ok(Quota::Max);
         }
-        Bytes::try_from(value).map(|Bytes(bytes)| Quota::Bytes(bytes)).map_err(|needed| needed + ", or \"MAX\"")
+        quantity::bytes(&as_flag(&value))
+            .map(Quota::Bytes)
+            .map_err(|_reason| "expected a size such as \"50GB\", or \"MAX\"".to_owned())
     }
 }
 
@@ -106,7 +89,7 @@ impl TryFrom<Value> for Allowed {
         if value.as_str() == Some("all") {
             return Ok(Allowed(None));
         }
-        value.try_into().map(|names| Allowed(Some(names))).map_err(|_other| "a list of names is needed, or \"all\"")
+        value.try_into().map(|names| Allowed(Some(names))).map_err(|_other| "expected a list of names, or \"all\"")
     }
 }
 

@@ -1,0 +1,264 @@
+//! Puts the steps of a plan into an order that the cluster accepts from this caller.
+//!
+//! Whether a change to an account is accepted depends on the caller's rights at that moment, which earlier steps may
+//! have reduced. So the steps are tried on a copy of the accounts, with the cluster's own rules.
+
+use std::collections::BTreeSet;
+
+use quartermaster_api::api::refusal_messages;
+use quartermaster_core::domain::account::right::{has_right, rights_of};
+use quartermaster_core::domain::account::user::{Actor, Credential, Right, User, UserCommand};
+use quartermaster_core::domain::command::{Command, Intent, IntentId};
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Stamp;
+use quartermaster_core::domain::{decide, evolve};
+
+use super::file::all;
+use super::found::Found;
+use super::step::{Action, Kind, Step};
+use super::values::Names;
+use crate::{Exit, Failure};
+
+/// A step that changes a role, user or user group.
+pub(super) struct AccountStep {
+    pub(super) step: Step,
+    /// The command that a node makes of the step's request.
+    pub(super) command: UserCommand,
+    pub(super) effect: Effect,
+}
+
+/// What a step does to rights. Steps run in this order where the rules allow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    Grants,
+    GrantsAndRevokes,
+    Revokes,
+    Deletes,
+}
+
+impl Effect {
+    pub(super) const fn of(grants: bool, revokes: bool) -> Effect {
+        match (grants, revokes) {
+            (_, false) => Effect::Grants,
+            (true, true) => Effect::GrantsAndRevokes,
+            (false, true) => Effect::Revokes,
+        }
+    }
+}
+
+/// The steps of a plan in their order.
+pub(super) struct Ordered {
+    pub(super) steps: Vec<Step>,
+    /// The reason why the steps must not be started, if there is one.
+    pub(super) obstacle: Option<Failure>,
+    /// The rights that the caller no longer has afterwards.
+    pub(super) lost: Vec<Right>,
+}
+
+/// Orders the steps: grants, then `others` (pools and seats), then revocations and deletions. Steps that reduce the
+/// caller's own rights come as late as possible.
+pub(super) fn order(found: &Found, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> Ordered {
+    accounts.sort_by_key(|account| account.effect);
+    let edits_own_account = accounts.iter().any(|account| {
+        matches!(&account.command, UserCommand::EditUser { name, .. } if **name == *found.caller)
+            && account.effect != Effect::Grants
+    });
+    let mut trial = Trial { found, state: accounts_state(found), pending: accounts, done: Vec::new() };
+    let before = trial.caller_rights(&trial.state);
+    trial.run_harmless(Effect::Grants);
+    trial.done.extend(others);
+    trial.run_harmless(Effect::Deletes);
+    while trial.run_least_harmful() {
+        trial.run_harmless(Effect::Deletes);
+    }
+    let lost: Vec<Right> = before.difference(&trial.caller_rights(&trial.state)).copied().collect();
+    let locks_out = lost.contains(&Right::ManageUsers) && !edits_own_account;
+    let obstacle = if locks_out { Some(lockout(&found.caller)) } else { trial.obstacle() };
+    let steps = trial.done.into_iter().chain(trial.pending.into_iter().map(|account| account.step)).collect();
+    Ordered { steps, obstacle, lost }
+}
+
+/// Returns the failure for the first step that requires a right that the caller lacks from the start.
+pub(super) fn missing_right<'a>(found: &Found, steps: impl IntoIterator<Item = &'a Step>) -> Option<Failure> {
+    steps.into_iter().find_map(|step| {
+        let needs = match step.kind {
+            Kind::Settings => Right::ManageCluster,
+            Kind::Keys => Right::ManageTrust,
+            Kind::Licenses => Right::InstallLicenses,
+            Kind::Roles | Kind::Users | Kind::UserGroups => Right::ManageUsers,
+            Kind::Pools => Right::EditPools,
+            Kind::Seats => Right::ManageSeats,
+        };
+        if !found.rights.contains(needs.name()) {
+            return Some(would_be_refused(step, &Refusal::NotAllowed { needs }));
+        }
+        let creates_user = step.kind == Kind::Users && step.action == Action::Create;
+        (creates_user && found.is_restricted).then(|| would_be_refused(step, &Refusal::RestrictedToken))
+    })
+}
+
+fn would_be_refused(step: &Step, refusal: &Refusal) -> Failure {
+    let described = refusal_messages::refusal(refusal);
+    let exit = if described.status.as_u16() == 403 { Exit::NotAllowed } else { Exit::Refused };
+    Failure::new(exit, format!("\"{}\" would be refused: {}", step.title(), described.message))
+        .hint("nothing was changed; use --check to compare the file with the cluster without applying it")
+}
+
+fn lockout(caller: &str) -> Failure {
+    Failure::refused(format!("this plan would lock you out: {caller} would lose the right `manage_users`"))
+        .hint("nothing was changed; keep a role or group that grants it, or apply the file as another administrator")
+}
+
+struct Trial<'a> {
+    found: &'a Found,
+    state: State,
+    pending: Vec<AccountStep>,
+    done: Vec<Step>,
+}
+
+impl Trial<'_> {
+    /// Runs every step up to `last` that is accepted and leaves the caller's rights as they are.
+    fn run_harmless(&mut self, last: Effect) {
+        let rights = self.caller_rights(&self.state);
+        // A step can make an earlier one possible: deleting a user frees a licensed account, for example.
+        loop {
+            let count = self.pending.len();
+            let mut waiting = Waiting::default();
+            for account in std::mem::take(&mut self.pending) {
+                let is_due = account.effect <= last && !waiting.blocks(&account, &self.state);
+                match is_due.then(|| self.try_command(&account.command)) {
+                    Some(Ok(after)) if self.caller_rights(&after) == rights => {
+                        self.state = after;
+                        self.done.push(account.step);
+                    }
+                    _ => {
+                        waiting.add(&account);
+                        self.pending.push(account);
+                    }
+                }
+            }
+            if self.pending.len() == count {
+                return;
+            }
+        }
+    }
+
+    /// Runs the accepted step after which the caller can still do the most. Returns false if there is none.
+    fn run_least_harmful(&mut self) -> bool {
+        let accepted = self.ready().filter_map(|(at, account)| Some((at, self.try_command(&account.command).ok()?)));
+        let best = accepted.max_by_key(|(_, after)| {
+            let rights = self.caller_rights(after);
+            (rights.contains(&Right::ManageUsers), rights.len())
+        });
+        let Some((at, after)) = best else { return false };
+        self.state = after;
+        self.done.push(self.pending.remove(at).step);
+        true
+    }
+
+    /// Returns the pending steps that wait for no other step, with their indexes.
+    fn ready(&self) -> impl Iterator<Item = (usize, &AccountStep)> {
+        let mut waiting = Waiting::default();
+        self.pending.iter().enumerate().filter(move |(_, account)| {
+            let is_blocked = waiting.blocks(account, &self.state);
+            waiting.add(account);
+            !is_blocked
+        })
+    }
+
+    fn obstacle(&self) -> Option<Failure> {
+        self.ready()
+            .find_map(|(_, account)| Some(would_be_refused(&account.step, &self.try_command(&account.command).err()?)))
+    }
+
+    /// Returns the state after the caller has sent `command`.
+    fn try_command(&self, command: &UserCommand) -> Result<State, Refusal> {
+        if !has_right(&self.state, &self.found.caller, Right::ManageUsers) {
+            return Err(Refusal::NotAllowed { needs: Right::ManageUsers });
+        }
+        let intent = Intent {
+            id: IntentId { node: 0, run: 0, number: 0 },
+            actor: Actor { user: self.found.caller.as_str().into(), credential: Credential::Password { version: 1 } },
+            key: None,
+            command: Command::User(command.clone()),
+            origin: None,
+        };
+        let mut after = self.state.clone();
+        if let Outcome::Done(events) = decide(&self.state, &Stamp::default(), &intent)?.outcome {
+            events.iter().for_each(|event| evolve(&mut after, event));
+        }
+        // The copy has no licenses, so the rules cannot check this limit themselves.
+        let taken = self.state.accounts.seats_taken;
+        match self.found.licensed_accounts {
+            Some(seats) if after.accounts.seats_taken > taken.max(seats) => {
+                Err(Refusal::NoAccountSeat { taken, seats })
+            }
+            _ => Ok(after),
+        }
+    }
+
+    fn caller_rights(&self, state: &State) -> BTreeSet<Right> {
+        let caller = state.accounts.users.get(self.found.caller.as_str()).filter(|user| !user.disabled);
+        caller.into_iter().flat_map(|user| rights_of(state, &self.found.caller, user)).collect()
+    }
+}
+
+/// The objects that have a step that has not run yet.
+#[derive(Default)]
+struct Waiting(BTreeSet<(Kind, String)>);
+
+impl Waiting {
+    fn add(&mut self, account: &AccountStep) {
+        self.0.insert((account.step.kind, account.step.name.clone()));
+    }
+
+    /// Steps on one object keep their order. A user is deleted only after the steps on their groups, because the
+    /// deletion changes the versions of those groups.
+    fn blocks(&self, account: &AccountStep, state: &State) -> bool {
+        let waits_for_group = matches!(&account.command, UserCommand::DeleteUser { name }
+            if state.accounts.user_groups.of_user(name).any(|group| self.0.contains(&(Kind::UserGroups, group.to_string()))));
+        waits_for_group || self.0.contains(&(account.step.kind, account.step.name.clone()))
+    }
+}
+
+/// Returns a state that has the cluster's roles, users and user groups, and nothing else.
+fn accounts_state(found: &Found) -> State {
+    let mut state = State { rules: found.rules, ..State::default() };
+    let builtin = found.builtin_roles.iter().map(|(name, rights)| (name, rights, true));
+    for (name, names, builtin) in
+        builtin.chain(all(&found.config.roles).map(|(name, role)| (name, &role.rights, false)))
+    {
+        evolve(&mut state, &Event::RolePut { name: name.as_str().into(), rights: rights(names), builtin });
+    }
+    for (name, user) in all(&found.config.users) {
+        let user = User {
+            password: Name::default(),
+            password_version: 1,
+            roles: user.roles.as_ref().map(names).unwrap_or_default(),
+            disabled: user.disabled == Some(true),
+            slave: user.slave.as_deref().filter(|slave| !slave.is_empty()).map(Into::into),
+            created: state.now,
+        };
+        evolve(&mut state, &Event::UserPut { name: name.as_str().into(), user });
+    }
+    for (name, group) in all(&found.config.user_groups) {
+        let name = Name::from(name.as_str());
+        let roles = group.roles.as_ref().map(names).unwrap_or_default();
+        evolve(&mut state, &Event::UserGroupPut { name: name.clone(), roles });
+        let joined = group.members.iter().flatten().map(|member| member.as_str().into()).collect();
+        evolve(&mut state, &Event::UserGroupMembers { name, joined, left: Vec::new() });
+    }
+    state
+}
+
+pub(super) fn names(names: &Names) -> Set<Name> {
+    names.iter().map(|name| Name::from(name.as_str())).collect()
+}
+
+pub(super) fn rights(names: &Names) -> Set<Right> {
+    Right::ALL.into_iter().filter(|right| names.contains(right.name())).collect()
+}

@@ -1,0 +1,101 @@
+//! The `[settings]` section of a configuration file, and the steps that apply it.
+
+use std::collections::BTreeMap;
+
+use quartermaster_api::api::native::domain_changes;
+use quartermaster_api::settings::{SETTINGS, Setting};
+use quartermaster_client::Request;
+use quartermaster_client::types::{self, NewChoice, SettingsChanges};
+use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
+use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::state::State;
+use quartermaster_server::node::is_zone;
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::{Map, Value, json};
+
+use super::file::{Fault, fault};
+use super::found::Found;
+use super::plan::refused;
+use super::step::{Kind, Step};
+use crate::settings::{choice, to_changes};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub(super) struct Settings {
+    /// The values as the file writes them, by key.
+    #[serde(flatten)]
+    values: Map<String, Value>,
+    policies: Option<BTreeMap<String, String>>,
+}
+
+impl From<types::Settings> for Settings {
+    fn from(settings: types::Settings) -> Settings {
+        let api = json!(settings);
+        let entry = |one: &Setting| Some((one.key().to_owned(), one.unit.format(api.get(one.field())?)));
+        Settings { values: SETTINGS.iter().filter_map(entry).collect(), policies: Some(settings.policies) }
+    }
+}
+
+/// Writes the keys in the order of the table.
+impl Serialize for Settings {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        for (key, value) in SETTINGS.iter().filter_map(|setting| self.values.get_key_value(setting.key())) {
+            map.serialize_entry(key, value)?;
+        }
+        map.serialize_entry("policies", &self.policies)?;
+        map.end()
+    }
+}
+
+/// Returns one step for the settings that differ, and one for each policy that differs.
+pub(super) fn steps(wanted: &Settings, found: &Found) -> Result<Vec<Step>, Fault> {
+    let current = &found.config.settings;
+    let mut normalized = Map::new();
+    let mut changes = Map::new();
+    for (key, written) in &wanted.values {
+        let (setting, value) = parse(key, written)?;
+        let formatted = setting.unit.format(&value);
+        // Only differences are checked and sent, because older rules reject even an unchanged newer setting.
+        if current.values.get(key) != Some(&formatted) {
+            check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])), found.rules)?;
+            changes.insert(setting.field().to_owned(), value);
+        }
+        normalized.insert(key.clone(), formatted);
+    }
+    let request = || Request::change_settings(&to_changes(changes));
+    let mut steps = Vec::from_iter(Step::towards((Kind::Settings, ""), (Some(&current.values), &normalized), request));
+    let chosen = current.policies.clone().unwrap_or_default();
+    for (policy, word) in wanted.policies.iter().flatten() {
+        choice(&format!("{policy}={word}")).map_err(|what| fault(&["settings", "policies", policy], what))?;
+        let one = BTreeMap::from([(policy.clone(), word.clone())]);
+        steps.extend(Step::towards((Kind::Settings, ""), (Some(&chosen), &one), || {
+            Request::set_policy(policy, &NewChoice::new(word))
+        }));
+    }
+    Ok(steps)
+}
+
+fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault> {
+    let at = ["settings", key];
+    let Some(setting) = SETTINGS.iter().find(|setting| setting.key() == key) else {
+        let known: Vec<&str> = SETTINGS.iter().map(Setting::key).collect();
+        return Err(fault(&at, format!("unknown field `{key}`, expected one of {}, policies", known.join(", "))));
+    };
+    let text = written.as_str().map_or_else(|| written.to_string(), str::to_owned);
+    setting.unit.parse(&text).map(|value| (setting, value)).map_err(|problem| fault(&at, format!("{key}: {problem}")))
+}
+
+/// Checks a single setting against the cluster's rules, so that an error can name its line.
+fn check(key: &str, change: &SettingsChanges, rules: u32) -> Result<(), Fault> {
+    let at = ["settings", key];
+    if let Some(zone) = change.zone.as_ref().filter(|zone| !is_zone(zone)) {
+        return Err(fault(&at, format!("no such zone: {zone}; use an IANA name such as Europe/Berlin")));
+    }
+    let (settings, schedule) = domain_changes(change);
+    backup::change(&State::default(), &settings, schedule).map_err(refused(&at))?;
+    if schedule != ChangeSchedule::default() && !rules.has_backups() {
+        return Err(fault(&at, format!("{key} requires a cluster upgrade: run quartermaster cluster upgrade")));
+    }
+    Ok(())
+}
