@@ -175,6 +175,10 @@ fn settings_have_the_same_names_and_units_as_flags_and_in_a_file() {
 fn a_file_that_cannot_work_as_intended_is_pointed_out() {
     let cluster = licensed();
     expect(&apply(&cluster, "", &["--check"]), 0, "is empty");
+    expect(&apply(&cluster, "settings.lockout = 15", &["--dry-run"]), 0, "lockout: 15 has no unit");
+    expect(&apply(&cluster, "seats.sim.lease = 90", &["--dry-run"]), 0, "90 has no unit");
+    expect(&apply(&cluster, "settings.backup_every = '6h'", &[]), 0, "backup_folder");
+    expect(&run(&cluster, &["settings", "set", "--backup-every", "1h"]), 0, "backup_folder");
     expect(&apply(&cluster, "[pools.web]\nquota\u{a0}= '1GB'", &[]), 2, "no-break space");
     let output = apply(&cluster, "[pools.web]\nquota = '1GB'\nslaves = ['web-*', 'db-1, db-2']", &["--dry-run"]);
     expect(&output, 0, "`web-*` looks like a pattern");

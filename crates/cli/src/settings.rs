@@ -2,14 +2,15 @@
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use quartermaster_api::fields::pointer;
-use quartermaster_api::settings::{SETTINGS, Unit};
+use quartermaster_api::settings::{SETTINGS, Setting, Unit};
 use quartermaster_client::Request;
 use quartermaster_client::types::{NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
+use quartermaster_types::duration::missing_unit_warning;
 use serde_json::{Map, Value};
 
 use super::print::{Field, Kind};
-use super::{Context, Failure};
+use super::{Context, Failure, warnings};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +52,7 @@ impl Args for Values {
                 .long(&*setting.key().replace('_', "-").leak())
                 .value_name(value_name)
                 .help(setting.help)
-                .value_parser(|text: &str| setting.unit.parse(text))
+                .value_parser(|text: &str| parse_value(setting, text))
         }))
     }
 
@@ -90,6 +91,7 @@ fn fields() -> Vec<Field> {
 
 impl SettingsCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let is_set = matches!(self, SettingsCommand::Set(_));
         let requests = match self {
             SettingsCommand::Show => vec![Request::get(["settings"])],
             SettingsCommand::Set(set) => set.requests(),
@@ -98,6 +100,9 @@ impl SettingsCommand {
         let mut settings = None;
         for request in requests {
             settings = Some(client.send(request).await?.json()?);
+        }
+        if is_set && settings.is_some() {
+            warnings::backup_schedule(&client).await;
         }
         let nothing = || Failure::usage("nothing to change").hint("see quartermaster settings set --help");
         context.out.one(&settings.ok_or_else(nothing)?, &fields())
@@ -115,7 +120,16 @@ impl Set {
     }
 }
 
-/// Converts values that `Unit::parse` returned, by field name, to a request body.
+/// Parses the value of a setting, and warns about a duration without a unit.
+pub(super) fn parse_value(setting: &Setting, text: &str) -> Result<Value, String> {
+    let is_duration = matches!(setting.unit, Unit::Duration | Unit::Interval);
+    if let Some(warning) = missing_unit_warning(text).filter(|_| is_duration) {
+        warnings::warn(&format!("{}: {warning}", setting.key()));
+    }
+    setting.unit.parse(text)
+}
+
+/// Converts values that [`parse_value`] returned, by field name, to a request body.
 pub(super) fn to_changes(values: Map<String, Value>) -> SettingsChanges {
     serde_json::from_value(values.into()).expect("the table of settings matches the request type")
 }

@@ -6,7 +6,6 @@ use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::quantity::counted;
-use quartermaster_types::text::{is_blank_toml, literal_name_warning};
 use serde_json::{Value, json};
 
 use super::accounts::Passwords;
@@ -19,7 +18,7 @@ use super::settings;
 use super::step::{Action, Kind, Step};
 use crate::labels::Slaves;
 use crate::print::{self, Field};
-use crate::{Context, Exit, Failure, ask, files, toml_file};
+use crate::{Context, Exit, Failure, ask, files, toml_file, warnings};
 
 /// Without a terminal, a progress line is printed after this many steps.
 const STEPS_PER_LINE: usize = 500;
@@ -73,18 +72,12 @@ impl<E: Into<Failure>> From<E> for NoPlan {
 
 impl Apply {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let text = toml_file::read(&self.file)?;
+        let text = toml_file::read_config(&self.file)?;
         let bad = |(line, what)| Failure::usage(format!("{}, line {line}: {what}", self.file.display()));
         let located = |fault: Fault| bad((fault.line_in(&text), fault.what));
         let wanted = file::parse(&text).map_err(|fault| bad(fault).hint("nothing was changed"))?;
         self.check_prune(&wanted)?;
-        if is_blank_toml(&text) {
-            print::say(&format!("warning: {} is empty", self.file.display()));
-        }
-        let literal = inputs::slave_names(&wanted).filter(|name| *name != "*");
-        for warning in literal.filter_map(|name| literal_name_warning("slave", name)) {
-            print::say(&format!("warning: {warning}"));
-        }
+        warnings::literal_names("slave", inputs::slave_names(&wanted).filter(|name| *name != "*"));
         let client = context.client.connect()?;
         let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
             NoPlan::File(fault) => located(fault).hint("nothing was changed"),
@@ -93,7 +86,7 @@ impl Apply {
         let steps: Vec<&Step> = plan.first.iter().chain(&plan.objects).collect();
         show(context, &steps)?;
         let (count, deletions) = (steps.len(), steps.iter().filter(|step| step.action == Action::Delete).count());
-        plan.warnings.iter().for_each(|warning| print::say(&format!("warning: {warning}")));
+        plan.warnings.iter().for_each(|warning| warnings::warn(warning));
         if self.check && count > 0 {
             let differs = format!("the cluster differs from the file by {}", counted(count as u64, "step"));
             return Err(Failure::new(Exit::Differs, differs).hint("run it without --check to apply the changes"));
@@ -107,6 +100,7 @@ impl Apply {
         let question = format!("apply this plan and delete {}?", counted(deletions as u64, "object"));
         ask::confirm(&question, self.yes || deletions == 0 || !ask::is_terminal())?;
         let Plan { wanted, passwords, mut etags, first, mut objects, .. } = plan;
+        let changes_settings = first.iter().any(|step| step.kind == Kind::Settings);
         let installs = first.iter().any(|step| step.kind == Kind::Licenses);
         let mut progress = Progress { bar: print::bar(count as u64, "applying"), done: 0, all: count };
         progress.run(&client, first, &mut etags).await?;
@@ -124,6 +118,9 @@ impl Apply {
         progress.run(&client, objects, &mut etags).await?;
         progress.bar.finish_and_clear();
         print::say(&format!("applied {}", counted(progress.done as u64, "step")));
+        if changes_settings {
+            warnings::backup_schedule(&client).await;
+        }
         Ok(())
     }
 
@@ -154,20 +151,18 @@ impl Apply {
         }
         let passwords = inputs::passwords(&wanted, &found, dir)?;
         let objects = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords)?;
-        let warnings = warnings(&found, &objects);
+        let warnings = side_effects(&found, &objects);
         let obstacle = order::missing_right(&found, first.iter().chain(&objects.steps)).or(objects.obstacle);
         Ok(Plan { wanted, passwords, etags: found.etags, first, objects: objects.steps, obstacle, warnings })
     }
 }
 
 /// Returns the consequences of a plan that its steps do not show.
-fn warnings(found: &Found, plan: &Ordered) -> Vec<String> {
+fn side_effects(found: &Found, plan: &Ordered) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
         .filter(|step| found.used_pools.contains(&step.name))
-        .map(|step| {
-            format!("pool {} has usage today, which is not carried over to another pool", print::plain(&step.name))
-        })
+        .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use quartermaster_types::text::{lookalike, without_values};
+use quartermaster_types::text::without_values;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
@@ -102,11 +102,8 @@ pub(super) fn fault(at: &[&str], what: impl ToString) -> Fault {
 
 /// Parses a file. An error includes the line number.
 pub(super) fn parse(text: &str) -> Result<Config, (usize, String)> {
-    toml::from_str(text).map_err(|error| {
-        let number = line(text, error.span().unwrap_or_default().start);
-        let cause = text.lines().nth(number - 1).and_then(lookalike).map(|cause| format!(" ({cause})"));
-        (number, without_values(error.message()) + &cause.unwrap_or_default())
-    })
+    toml::from_str(text)
+        .map_err(|error| (line(text, error.span().unwrap_or_default().start), without_values(error.message())))
 }
 
 impl Fault {

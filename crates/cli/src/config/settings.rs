@@ -18,7 +18,7 @@ use super::file::{Fault, fault};
 use super::found::Found;
 use super::plan::refused;
 use super::step::{Kind, Step};
-use crate::settings::{choice, to_changes};
+use crate::settings::{choice, parse_value, to_changes};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Settings {
@@ -83,7 +83,7 @@ fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault>
         return Err(fault(&at, format!("unknown field `{key}`, expected one of {}, policies", known.join(", "))));
     };
     let text = written.as_str().map_or_else(|| written.to_string(), str::to_owned);
-    setting.unit.parse(&text).map(|value| (setting, value)).map_err(|problem| fault(&at, format!("{key}: {problem}")))
+    parse_value(setting, &text).map(|value| (setting, value)).map_err(|problem| fault(&at, format!("{key}: {problem}")))
 }
 
 /// Checks a single setting against the cluster's rules, so that an error can name its line.

@@ -71,7 +71,7 @@ impl TryFrom<Value> for Span {
     fn try_from(value: Value) -> Result<Span, Self::Error> {
         match as_flag(&value).trim() {
             "0" => Ok(Span(0)),
-            text => duration::parse(text).map(|span| Span(duration::millis(span))),
+            text => crate::warnings::parse_duration(text).map(|span| Span(duration::millis(span))),
         }
     }
 }
