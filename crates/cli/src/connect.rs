@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Secret};
+use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Proxy, Secret};
 use quartermaster_types::text::MAX_FILE_BYTES;
 
 use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
@@ -28,6 +28,9 @@ pub(super) struct ClientOptions {
     /// PEM file with the CA that verifies the nodes [default: the system's]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
+    /// HTTP proxy to connect through, such as http://proxy.example:3128; HTTPS_PROXY is ignored
+    #[arg(long, global = true, env = "QUARTERMASTER_PROXY", hide_env_values = true, value_name = "URL")]
+    proxy: Option<String>,
     /// The user to sign in as
     #[arg(long, global = true, env = "QUARTERMASTER_USER", value_name = "NAME")]
     user: Option<String>,
@@ -252,6 +255,7 @@ impl ClientOptions {
         ClientOptions {
             addr: if given.addr.is_empty() { file.addr.clone() } else { given.addr },
             ca: given.ca.or_else(|| file.ca.clone()),
+            proxy: given.proxy.or_else(|| file.proxy.clone()),
             user: given.user.or_else(|| file.user.clone().filter(|_| !own_credential)),
             password_file: given.password_file.or_else(|| from_file(&file.password_file)),
             token_file: given.token_file.or_else(|| from_file(&file.token_file)),
@@ -263,6 +267,11 @@ impl ClientOptions {
     pub(super) fn credential_files(&self) -> Vec<PathBuf> {
         let files = self.token_file.iter().chain(&self.password_file).filter(|path| path.as_os_str() != "-");
         files.take(1).cloned().collect()
+    }
+
+    /// Returns the URL of the HTTP proxy. An empty `--proxy` overrides the one in the context.
+    pub(super) fn proxy_url(&self) -> Option<&str> {
+        self.proxy.as_deref().or_else(|| self.stored()?.proxy.as_deref()).filter(|url| !url.is_empty())
     }
 
     fn given_nodes(&self) -> Vec<String> {
@@ -287,9 +296,9 @@ impl ClientOptions {
             nodes = self.stored().map_or_else(|| vec![DEFAULT_ADDR.to_owned()], |stored| stored.addr.clone());
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
-        super::times::set_cluster(&config);
-        super::times::set_cluster(&config);
-        let client = Client::new(config)?;
+        let proxy = self.proxy_url().map(Proxy::new).transpose()?;
+        super::times::set_cluster(&config, proxy.as_ref());
+        let client = Client::with_proxy(config, proxy)?;
         let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,

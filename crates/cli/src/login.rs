@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
 use quartermaster_api::health::with_name;
-use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Secret};
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Proxy, Secret};
 use serde_json::{Value, json};
 
 use super::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};
@@ -95,7 +95,8 @@ impl Login {
         let made = self.token.request(context, &client).await?;
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
         let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
-        let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, is_private };
+        let proxy = context.client.proxy_url().map(str::to_owned);
+        let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, proxy, is_private };
         // The token is printed before it is stored, so that a failure leaves the previous login as it was.
         let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
         let is_unread = shown == Err(Failure::broken_pipe());
@@ -172,7 +173,7 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 /// own addresses, which may be those of another cluster.
 async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     const SEE: &str = "see quartermaster token list";
-    let Some(Stored { addr, token: Some(token), expires, ca, is_private, .. }) = replaced else { return };
+    let Some(Stored { addr, token: Some(token), expires, ca, proxy, is_private, .. }) = replaced else { return };
     if expires.is_some_and(|end| end.millis() <= now().0) {
         return;
     }
@@ -186,7 +187,8 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
         timeout: Some(context.client.timeout()),
         ..ClientConfig::default()
     };
-    match async { revoke_own(&Client::new(config)?).await }.await {
+    let connect = || Client::with_proxy(config, proxy.as_deref().map(Proxy::new).transpose()?);
+    match async { revoke_own(&connect()?).await }.await {
         Ok(()) => context.out.say("the previous token was revoked"),
         Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),
     }

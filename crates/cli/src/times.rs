@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use quartermaster_api::fields::name;
 use quartermaster_client::types::Timestamp;
-use quartermaster_client::{Client, ClientConfig, Request};
+use quartermaster_client::{Client, ClientConfig, Proxy, Request};
 use quartermaster_replica::Zone;
 
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
-static CLUSTER: Mutex<Option<ClientConfig>> = Mutex::new(None);
+static CLUSTER: Mutex<Option<(ClientConfig, Option<Proxy>)>> = Mutex::new(None);
 static ZONE: OnceLock<(String, Zone)> = OnceLock::new();
 
 /// Switches from RFC 3339, which JSON and CSV output keep, to short times.
@@ -26,8 +26,8 @@ pub(super) fn enable() {
 }
 
 /// Sets the cluster to request the time zone from.
-pub(super) fn set_cluster(config: &ClientConfig) {
-    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) = Some(config.clone());
+pub(super) fn set_cluster(config: &ClientConfig, proxy: Option<&Proxy>) {
+    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) = Some((config.clone(), proxy.cloned()));
 }
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
@@ -86,12 +86,12 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let mut config = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    let (mut config, proxy) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
     config.timeout = Some(config.timeout.map_or(MAX_LOOKUP_TIME, |timeout| timeout.min(MAX_LOOKUP_TIME)));
     let request = async {
         // A stale read also works without a quorum, when `status` is needed most.
         let request = Request::get(["settings"]).query("consistency", "stale");
-        let settings = Client::new(config).ok()?.send(request).await.ok()?.json().ok()?;
+        let settings = Client::with_proxy(config, proxy).ok()?.send(request).await.ok()?.json().ok()?;
         settings[name!(Settings.zone)].as_str().map(str::to_owned)
     };
     let thread = std::thread::Builder::new().spawn(|| {
