@@ -62,12 +62,12 @@ os._exit(7)
 }
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
+def wait_for(what: str, condition: Callable[[], object], interval: float = 0.02) -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not condition():
         if time.monotonic() > deadline:
             raise Problem(f"timed out waiting until {what}")
-        time.sleep(0.03)
+        time.sleep(interval)
 
 
 def stat(pid: int) -> list[str]:
@@ -93,7 +93,8 @@ class Cluster:
         self.node.start()
         self.token = self.request("POST", "login", {"username": "admin", "password": password})["token"]
         (self.folder / "token").write_text(self.token)
-        claims = {"label": "seats", "seats": [{"type": name, "count": count} for name, count in SEATS.items()]}
+        site = self.command("cluster site operator/ca.pem").strip()
+        claims = {"label": "seats", "sites": [site], "seats": [{"type": name, "count": count} for name, count in SEATS.items()]}
         (self.folder / "claims.json").write_text(json.dumps(claims))
         self.command("license keygen --out issuer.pem")
         self.command("license sign --key issuer.pem --claims claims.json --out seats.lic")
@@ -103,10 +104,11 @@ class Cluster:
             self.request("PATCH", f"seats/{name}", {"lease_ms": 5000})
         self.request("POST", "sessions", {"type": "full"})
 
-    def command(self, line: str) -> None:
+    def command(self, line: str) -> str:
         result = nodes.run(self.binary, line.split(), cwd=self.folder)
         if result.returncode:
             raise Problem(f"{line}: {result.stderr}")
+        return result.stdout
 
     def request(self, method: str, path: str, body: object = None) -> Any:
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
@@ -243,7 +245,8 @@ class Session:
                 os.kill(pid, number)
 
     def seats(self) -> list[Any]:
-        return [seat for seat in self.cluster.request("GET", "sessions")["items"] if seat["client"] == self.folder.name]
+        sessions = self.cluster.request("GET", "sessions")["items"]
+        return [seat for seat in sessions if seat["client"].startswith(self.folder.name)]
 
     def result(self) -> list[str]:
         try:
@@ -347,7 +350,7 @@ def suspend_beyond_lease(session: Session, lose_seat: bool = False) -> None:
     session.running()
     session.signal_all(SIGSTOP)
     if session.wrapped:
-        wait_for("the lease expires", lambda: not session.seats())
+        wait_for("the lease expires", lambda: not session.seats(), interval=0.2)
     if lose_seat:
         session.cluster.request("POST", "sessions", {"type": "short-single"})
     session.signal_all(SIGCONT)
@@ -386,6 +389,8 @@ def scenarios() -> Iterator[Scenario]:
 
     # These wait for a lease or a heartbeat, so they start first.
     yield Scenario("suspended: beyond the lease", "$RUN work" + status, suspend_beyond_lease, seats="short")
+    licensed = "short --issuer ../issuer.pem.pub --released 2020-01-01"
+    yield Scenario("suspended: beyond the proof", "$RUN work" + status, suspend_beyond_lease, pipe, licensed)
     yield Scenario(
         "suspended: seat is taken meanwhile",
         "$RUN work" + status,
@@ -505,7 +510,7 @@ def main(binary: Path, names: list[str]) -> int:
         cluster = Cluster(binary, folder)
         try:
             cluster.start()
-            with ThreadPoolExecutor(max_workers=10) as pool:
+            with ThreadPoolExecutor(max_workers=12) as pool:
                 differences = [text for text in pool.map(lambda case: compare(cluster, *case), cases) if text]
         finally:
             cluster.node.kill()

@@ -34,7 +34,12 @@ def without(value: Any, version: str) -> Any:
         return [without(one, version) for one in value]
     if not isinstance(value, str):
         return value
-    told = value == version or REVISION.fullmatch(value) or ", expected one of " in value or re.search("this path (knows|supports)", value)
+    told = (
+        value == version
+        or REVISION.fullmatch(value)
+        or ", expected one of " in value
+        or re.search("this path (knows|supports)", value)
+    )
     return VARIES if told else value
 
 
