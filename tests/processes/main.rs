@@ -52,5 +52,6 @@ mod tokens;
 mod trio;
 mod tutorial;
 mod twins;
+mod typos;
 mod vendor;
 mod wire;

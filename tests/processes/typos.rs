@@ -103,7 +103,12 @@ fn names_that_look_like_patterns_or_lists_get_a_warning() {
 fn durations_without_a_unit_get_a_warning() {
     let cluster = cluster();
     let warning = "14 has no unit and is read as seconds";
-    for line in ["seat rules cad --borrow-for 14", "token create --ttl 14", "settings set --lockout 14", "pool list --timeout 14"] {
+    for line in [
+        "seat rules cad --borrow-for 14",
+        "token create --ttl 14",
+        "settings set --lockout 14",
+        "pool list --timeout 14",
+    ] {
         assert_warns(&cluster, line, &[warning]);
         assert_warns(&cluster, &format!("{line}s"), &[]);
     }

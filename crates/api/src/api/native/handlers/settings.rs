@@ -7,8 +7,8 @@ use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
 use quartermaster_core::domain::cluster::settings::{ChangeSettings, Settings};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::RULES_6;
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_replica::{Consistency, is_zone};
 use tokio::time::{Instant, sleep};
@@ -44,12 +44,12 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     }
     let before = call.view().state.calendar;
     // Since rules 7, the open day keeps its end.
-    let moves = call.view().state.rules < RULES_7
+    let moves = !call.view().state.rules.defers_zone_changes()
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
     let (settings, schedule) = domain_changes(&request);
     let command = if schedule == ChangeSchedule::default() {
         Command::ChangeSettings(settings)
-    } else if call.view().state.rules < RULES_6 {
+    } else if !call.view().state.rules.has_backups() {
         return Err(needs_upgrade("scheduling backups").into());
     } else {
         Command::ChangeSchedule { settings, schedule }
