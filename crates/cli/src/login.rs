@@ -14,12 +14,6 @@ use super::{Context, Failure, new_credential, now, token};
 /// The label of a login's token, unless `--label` gives another.
 const LABEL: &str = "login";
 
-const CONTEXT_EXAMPLES: &str = "\
-Examples:
-  quartermaster context list
-  quartermaster context use test
-  quartermaster context delete test";
-
 const EXAMPLES: &str = "\
 Examples:
   quartermaster login --addr https://n1:8089,https://n2:8089 --ca ca.pem --user admin
