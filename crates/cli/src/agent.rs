@@ -24,7 +24,7 @@ Appended bytes are counted exactly once, even across log rotation, truncation, c
 crashes. On SIGTERM or SIGINT, the agent reports what it has measured or saves it for the next run.";
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES, args_conflicts_with_subcommands = true)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(super) struct AgentCommand {
     #[command(subcommand)]
     command: Option<AgentSubcommand>,

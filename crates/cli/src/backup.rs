@@ -25,7 +25,7 @@ Examples:
   quartermaster settings set --backup-every 6h --backup-keep 14";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum BackupCommand {
     /// Save a backup of the cluster, and verify that it can be loaded
     Save(Save),

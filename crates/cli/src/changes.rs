@@ -7,7 +7,7 @@ use quartermaster_client::types::{Change, DryRunChanges};
 use quartermaster_types::quantity::human;
 use serde_json::Value;
 
-use super::print::{Kind, cell, grid, plain, say, shown};
+use super::print::{Kind, cell, format_cell, grid, plain, say};
 
 /// Maximum number of added or removed names to show for a list.
 const MAX_NAMES: usize = 2;
@@ -23,7 +23,7 @@ pub(super) fn show(reply: &Reply) {
 }
 
 fn row(change: &Change) -> Vec<String> {
-    let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| shown(text, Kind::Plain));
+    let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| format_cell(text, Kind::Plain));
     let (before, after) = (&change.before, &change.after);
     let unit = match field.as_str() {
         name if name.ends_with("_bytes") => Kind::Bytes,
@@ -41,7 +41,7 @@ fn row(change: &Change) -> Vec<String> {
         _ => [before, after].map(|value| cell(Some(value), unit)),
     };
     let after = match change.from {
-        Some(from) => format!("{after} from {}", shown(from, Kind::Time)),
+        Some(from) => format!("{after} from {}", format_cell(from, Kind::Time)),
         None => after,
     };
     vec![kind, name, field, before, after]

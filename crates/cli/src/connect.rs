@@ -12,7 +12,7 @@ use quartermaster_types::text::MAX_FILE_BYTES;
 
 use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
 use super::exit::Cause;
-use super::{Failure, ask, print};
+use super::{Failure, print, prompt};
 use crate::warnings;
 
 /// The default of `--addr`: a node on this machine.
@@ -57,7 +57,7 @@ pub(super) struct ClientOptions {
     at: Option<String>,
     /// The client for `--at`. It remembers which point in history the responses describe.
     #[arg(skip)]
-    past: OnceLock<Client>,
+    as_of_client: OnceLock<Client>,
     /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
     stored: Option<(String, Stored)>,
@@ -101,7 +101,7 @@ impl ClientOptions {
         if options.user.is_none() && options.token_file.is_none() {
             options.user = match self.stored() {
                 Some(stored) => Some(stored.user.clone()),
-                None => ask::line("user: ")?,
+                None => prompt::line("user: ")?,
             };
         }
         options.stored.iter_mut().for_each(|(_, stored)| stored.token = None);
@@ -186,19 +186,19 @@ impl ClientOptions {
     pub(super) fn connect(&self) -> Result<Client, Failure> {
         let client = self.client(self.credential()?)?;
         Ok(match &self.at {
-            Some(when) => self.past.get_or_init(|| client.at(when)).clone(),
+            Some(when) => self.as_of_client.get_or_init(|| client.at(when)).clone(),
             None => client,
         })
     }
 
     /// Returns true if `--at` is given.
-    pub(super) const fn looks_back(&self) -> bool {
+    pub(super) const fn is_as_of(&self) -> bool {
         self.at.is_some()
     }
 
     /// Returns the point in history that the last response described.
     pub(super) fn answered_as_of(&self) -> Option<AsOf> {
-        self.past.get()?.answered_as_of()
+        self.as_of_client.get()?.answered_as_of()
     }
 
     /// Returns a client without credentials.
@@ -231,14 +231,14 @@ impl ClientOptions {
 
     /// Asks for confirmation, unless `yes` is set or this is a dry run.
     pub(super) fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
-        ask::confirm(question, yes || self.dry_run)
+        prompt::confirm(question, yes || self.dry_run)
     }
 
     /// Asks for confirmation only under a stored login. Existing scripts pass credentials, and must not start to be
     /// prompted when they run on a terminal.
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
         let is_stored = self.stored.is_some() && self.user.is_none() && self.token_file.is_none();
-        self.confirm(question, yes || !is_stored || !ask::is_terminal())
+        self.confirm(question, yes || !is_stored || !prompt::is_terminal())
     }
 
     /// Returns the total timeout of a request.
@@ -325,14 +325,14 @@ impl ClientOptions {
         }
         match (&self.user, &self.password_file) {
             (Some(user), Some(path)) => {
-                Ok(Credential::Basic { user: user.clone(), password: ask::read_secret(path, "password")? })
+                Ok(Credential::Basic { user: user.clone(), password: prompt::read_secret(path, "password")? })
             }
             (Some(user), None) => {
                 if let Some(token) = self.stored_token()?.filter(|_| self.stored().is_some_and(|one| one.user == *user))
                 {
                     return Ok(Credential::Bearer(token));
                 }
-                let password = ask::prompt_secret(&format!("password of {user}: "), "--password-file FILE")?;
+                let password = prompt::prompt_secret(&format!("password of {user}: "), "--password-file FILE")?;
                 Ok(Credential::Basic { user: user.clone(), password })
             }
             (None, Some(_)) => {
@@ -345,5 +345,5 @@ impl ClientOptions {
 
 /// Reads a token from a file. Tokens contain no whitespace, so any around it was added by an editor.
 fn read_token(path: &Path) -> Result<Secret, Failure> {
-    Ok(Secret::new(ask::read_secret(path, "token")?.expose().trim()))
+    Ok(Secret::new(prompt::read_secret(path, "token")?.expose().trim()))
 }

@@ -14,7 +14,7 @@ use quartermaster_types::text;
 use super::Failure;
 
 /// Maximum size of an input file, unless the command sets a lower limit.
-pub(super) const FILE_BYTES: usize = 64 << 20;
+pub(super) const MAX_INPUT_BYTES: usize = 64 << 20;
 
 /// Returns the user's configuration directory for Quartermaster. As the XDG Base Directory Specification requires, a
 /// variable with a relative or empty path is ignored.

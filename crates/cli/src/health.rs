@@ -11,7 +11,7 @@ Examples:
   quartermaster health readyz --addr http://127.0.0.1:8091";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum HealthCommand {
     /// Check that the node's process is alive; exits with 0 if it is
     Livez,

@@ -77,14 +77,12 @@ fn add_examples(command: Command, parent_path: &str, parent_text: &str, footer: 
     }
     command
         .mut_subcommands(|subcommand| add_examples(subcommand, &path, &text, footer))
-        .before_help(None::<&str>)
         .after_help(format!("{}\n\n{footer}", text.trim_end()).trim_end().to_owned())
 }
 
 /// Returns the examples and notes of a command.
 pub(super) fn help_text(command: &Command) -> String {
-    let parts = [command.get_before_help(), command.get_after_help()];
-    parts.into_iter().flatten().map(ToString::to_string).collect::<Vec<_>>().join("\n\n")
+    command.get_after_help().map(ToString::to_string).unwrap_or_default()
 }
 
 /// Returns the examples in a help text, each with its continuation lines.

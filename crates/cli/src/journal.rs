@@ -29,7 +29,7 @@ Examples:
 const PAGE_SIZE: usize = 500;
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum JournalCommand {
     /// List the latest records; JSON output has one record per line
     #[command(visible_alias = "ls", aliases = ["list"])]

@@ -21,7 +21,7 @@ Examples:
   quartermaster key distrust ed25519:0123456789abcdef --yes";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum KeyCommand {
     /// List issuer keys
     #[command(visible_alias = "ls")]

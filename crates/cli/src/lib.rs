@@ -2,7 +2,7 @@
 //! error, and the exit code reports the result.
 
 mod agent;
-mod ask;
+mod as_of;
 mod backup;
 mod bench;
 mod changes;
@@ -35,10 +35,10 @@ mod login;
 mod man;
 mod message;
 mod new_credential;
-mod past;
 mod pool;
 mod position;
 mod print;
+mod prompt;
 mod replay;
 mod report;
 mod report_file;
@@ -309,8 +309,8 @@ impl Cli {
     /// Runs the command. A failure carries the exit code.
     fn run(self, manual: Manual) -> Result<(), Failure> {
         let Cli { client, output, command } = self;
-        if client.looks_back() {
-            past::check(&command)?;
+        if client.is_as_of() {
+            as_of::check(&command)?;
         }
         if client.is_dry_run() {
             if !command.can_preview() {
@@ -332,7 +332,7 @@ impl Cli {
         let runtime = runtime()?;
         let ended = runtime.block_on(async {
             tokio::select! {
-                result = past::run(command, &context) => result,
+                result = as_of::run(command, &context) => result,
                 interrupted = tokio::signal::ctrl_c(), if !handles_signals => Err(match interrupted {
                     Ok(()) => Failure::interrupted(),
                     Err(error) => Failure::failed(format!("cannot install a signal handler: {error}")),

@@ -2,7 +2,7 @@
 
 use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
 
-use super::print::{Kind, plain, shown};
+use super::print::{Kind, format_cell, plain};
 
 /// The maximum number of warnings for one added license.
 const MAX_WARNINGS: usize = 10;
@@ -24,8 +24,9 @@ pub(super) fn warnings(added: &License, installed: &[License]) -> Vec<String> {
 fn warning(lesser: &License, better: &License) -> Option<String> {
     let product = seat_types(better).find(|product| seat_types(lesser).any(|other| other == *product))?;
     let (better_releases, better_borrow_ms) = program(better)?;
-    let [name, better_name] = [lesser, better].map(|it| format!("`{}` ({})", it.label, shown(&it.id, Kind::Short)));
-    let remove = format!("`quartermaster license remove {}`", shown(&lesser.id, Kind::Short));
+    let [name, better_name] =
+        [lesser, better].map(|it| format!("`{}` ({})", it.label, format_cell(&it.id, Kind::Short)));
+    let remove = format!("`quartermaster license remove {}`", format_cell(&lesser.id, Kind::Short));
     let Some((releases, borrow_ms)) = program(lesser) else {
         return Some(plain(&format!(
             "warning: license {name} is not bound to a site, so programs will reject all seats of {product}, including \

@@ -6,7 +6,7 @@ use quartermaster_core::signing::format_name;
 use quartermaster_types::duration;
 use quartermaster_types::quantity::{counted, human};
 
-use super::print::{Kind, grid, plain, say, shown};
+use super::print::{Kind, format_cell, grid, plain, say};
 use super::times;
 
 /// Describes what a license grants, and when it starts if it is not yet valid.
@@ -37,8 +37,8 @@ pub(super) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
             LicenseState::Valid if license.format == format_name(Format::Builtin) => "built-in".to_owned(),
             _ => license.state.to_string(),
         };
-        let (id, label) = (shown(&license.id, Kind::Short), shown(&license.label, Kind::Plain));
-        vec![id, label, state, shown(license.expires, Kind::Time), plain(&grants(license).join(", "))]
+        let (id, label) = (format_cell(&license.id, Kind::Short), format_cell(&license.label, Kind::Plain));
+        vec![id, label, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", "))]
     };
     grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
 }
@@ -57,10 +57,12 @@ fn grant(term: &Term) -> Option<String> {
         Term::Seats { count, seats, .. } => format!("{} of {seats}", counted(*count, "seat")),
         Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
         Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),
-        Term::Features { features } if !features.is_empty() => format!("features {}", shown(features, Kind::Plain)),
+        Term::Features { features } if !features.is_empty() => {
+            format!("features {}", format_cell(features, Kind::Plain))
+        }
         Term::Issue { number, .. } => format!("issue {number}"),
         Term::Program { sites, releases_until, grace_ms, borrow_ms } => {
-            let sites: Vec<String> = sites.iter().map(|site| shown(site, Kind::Short)).collect();
+            let sites: Vec<String> = sites.iter().map(|site| format_cell(site, Kind::Short)).collect();
             let mut parts = vec![format!("at site {}", sites.join(" or "))];
             parts.extend(releases_until.map(|until| format!("releases until {}", until.0.date_naive())));
             parts.extend((*grace_ms > 0).then(|| format!("grace {}", duration::format(*grace_ms))));

@@ -33,14 +33,13 @@ Examples:
 QUARTERMASTER_CONTEXT and QUARTERMASTER_ADDR override the current context in the shell that sets them.";
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct Login {
     #[command(flatten)]
     token: token::Create,
 }
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = CONTEXT_EXAMPLES)]
 #[command(after_help = CONTEXT_EXAMPLES)]
 pub(super) enum ContextCommand {
     /// List the clusters that you have signed in to
@@ -240,15 +239,13 @@ impl ContextCommand {
 
 fn list(context: &Context) -> Result<(), Failure> {
     let contexts = Contexts::read()?;
-    if contexts.by_name.is_empty() {
-        context.out.say("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
-    }
+    let out = context.out.if_empty("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
     let row = |(name, stored): (&String, &Stored)| {
         let Stored { addr, user, expires, .. } = stored;
         let current = contexts.in_effect() == Some(name);
         json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr })
     };
-    context.out.list(&json!({ "items": contexts.by_name.iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)?;
+    out.list(&json!({ "items": contexts.by_name.iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)?;
     if let Some(name) = contexts.current.clone().or_else(|| variable(CONTEXT_VARIABLE)) {
         contexts.override_warnings(&name).iter().for_each(|warning| super::print::say(warning));
     }

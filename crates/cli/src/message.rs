@@ -6,7 +6,7 @@ use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
 use quartermaster_core::projection::messages::Category;
 
-use super::print::{Field, Kind, grid, plain, shown};
+use super::print::{Field, Kind, format_cell, grid, plain};
 use super::{Context, Failure, Response};
 use crate::warnings;
 
@@ -63,5 +63,5 @@ fn row(message: &Message) -> Vec<String> {
         Severity::Info => "act today",
         _ => "warning",
     };
-    vec![urgency.to_owned(), plain(&message.category), shown(&message.text, Kind::Message)]
+    vec![urgency.to_owned(), plain(&message.category), format_cell(&message.text, Kind::Message)]
 }

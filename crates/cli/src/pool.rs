@@ -11,7 +11,7 @@ use quartermaster_client::{Client, Request};
 use quartermaster_types::quantity;
 
 use super::list::{self, Names};
-use super::print::{self, Field, Kind, shown};
+use super::print::{self, Field, Kind, format_cell};
 use super::replay::Replay;
 use super::search::Search;
 use super::{Context, Failure, Response, labels};
@@ -28,7 +28,7 @@ Examples:
   quartermaster pool delete web";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum PoolCommand {
     /// List pools
     #[command(visible_alias = "ls")]
@@ -155,7 +155,7 @@ impl PoolCommand {
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Delete { name, yes, replay } => {
-                context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_asked())?;
+                context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_requested())?;
                 replay.send_and_say(context, client, Request::delete_pool(&name), &format!("deleted pool {name}")).await
             }
         }
@@ -188,8 +188,8 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
     let row = |(slave, bytes): (&String, &u64)| {
         let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(pool.used_bytes.max(1)));
         vec![
-            shown(labels.get(slave).unwrap_or(slave), Kind::Plain),
-            shown(bytes, Kind::Bytes),
+            format_cell(labels.get(slave).unwrap_or(slave), Kind::Plain),
+            format_cell(bytes, Kind::Bytes),
             share,
             print::plain(slave),
         ]

@@ -234,7 +234,7 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
 }
 
 /// Formats any serializable value for a table cell.
-pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
+pub(super) fn format_cell(value: impl serde::Serialize, kind: Kind) -> String {
     cell(Some(&serde_json::json!(value)), kind)
 }
 

@@ -39,7 +39,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    pub(super) const fn is_asked(self) -> bool {
+    pub(super) const fn is_requested(self) -> bool {
         self.replay.is_some()
     }
 

@@ -29,7 +29,7 @@ Examples:
   tar -xf 2026.tar report.html";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum ReportCommand {
     /// Save a period's licenses and usage as a signed tar archive of CSV files and a printable page
     #[command(visible_alias = "create")]

@@ -26,7 +26,7 @@ Flags take precedence over QUARTERMASTER_* variables, which take precedence over
 SIGTERM and SIGINT stop the node cleanly.";
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct Serve {
     /// The node's data directory; an empty one is set up with --prepared or --form
     #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]

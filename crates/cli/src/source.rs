@@ -12,7 +12,7 @@ use quartermaster_client::types::{
 use quartermaster_core::domain::time::Moment;
 use serde_json::json;
 
-use super::print::{self, Field, Kind, grid, plain, shown};
+use super::print::{self, Field, Kind, format_cell, grid, plain};
 use super::search::Search;
 use super::{Context, Exit, Failure, Response, times};
 
@@ -204,7 +204,13 @@ fn watched(all: &[WatchedLicense]) -> String {
     all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
     let row = |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
         let used = usage(*used, *limit, &license.unit);
-        vec![plain(&license.label), shown(sources, Kind::InlineVec), grants(license), used, expiry(license.expires)]
+        vec![
+            plain(&license.label),
+            format_cell(sources, Kind::InlineVec),
+            grants(license),
+            used,
+            expiry(license.expires),
+        ]
     };
     grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
 }

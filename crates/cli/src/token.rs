@@ -21,7 +21,7 @@ Examples:
   quartermaster token revoke 12";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum TokenCommand {
     /// List your tokens, or all tokens with the `manage_users` permission
     #[command(visible_alias = "ls")]

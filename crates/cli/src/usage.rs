@@ -31,7 +31,7 @@ const MAX_REPORTS_PER_REQUEST: usize = 1_000;
 const MAX_ROWS_AT_ONCE: usize = 20_000;
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum UsageCommand {
     /// Report usage; a report that is sent again with the same sequence or ID counts only once
     Report(Box<ReportArgs>),
@@ -116,7 +116,7 @@ impl ReportArgs {
     async fn send(self, context: &Context) -> Result<(), Failure> {
         let pool = self.pool.clone();
         let reports = match &self.file {
-            Some(path) => report_file::parse(&files::read_text(path, files::FILE_BYTES)?)
+            Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
                 .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
             None => vec![self.report()],
         };

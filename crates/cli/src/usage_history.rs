@@ -8,7 +8,7 @@ use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::rules::Rules;
 use serde_json::{Value, json};
 
-use super::print::{self, Field, Kind, shown};
+use super::print::{self, Field, Kind, format_cell};
 use super::{Context, Failure, Response, csv};
 
 #[derive(Debug, Args)]
@@ -95,7 +95,7 @@ impl History {
         if let Some(limit) = self.top {
             let request = self.grouping.request(&client, "top").await?.maybe("day", self.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
-            out.say(&format!("{}: {} total", top.day, shown(top.bytes, Kind::Bytes)));
+            out.say(&format!("{}: {} total", top.day, format_cell(top.bytes, Kind::Bytes)));
             say_if_not_kept(top.day, Some(top.kept_from));
             let rows = top.rows(pointer!(UsageTop.rows));
             return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
@@ -117,8 +117,8 @@ impl Changes {
         out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));
         let row = |row: &UsageChange| {
-            let name = shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
-            vec![name, shown(row.before_bytes, Kind::Bytes), shown(row.used_bytes, Kind::Bytes)]
+            let name = format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
+            vec![name, format_cell(row.before_bytes, Kind::Bytes), format_cell(row.used_bytes, Kind::Bytes)]
         };
         out.either(&changes.json, || {
             if out.is_csv() {
@@ -140,16 +140,16 @@ fn top_table(top: &UsageTop) -> String {
     let row = |row: &UsageTopRow| {
         let change = row.before_bytes.map_or("-".to_owned(), |before| {
             let sign = if row.used_bytes < before { '-' } else { '+' };
-            format!("{sign}{}", shown(row.used_bytes.abs_diff(before), Kind::Bytes))
+            format!("{sign}{}", format_cell(row.used_bytes.abs_diff(before), Kind::Bytes))
         });
         vec![
-            shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
-            shown(row.used_bytes, Kind::Bytes),
+            format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+            format_cell(row.used_bytes, Kind::Bytes),
             format!("{}.{} %", row.share_permille / 10, row.share_permille % 10),
             change,
-            shown(row.average_bytes, Kind::Bytes),
-            shown(row.peak_bytes, Kind::Bytes),
-            shown(row.peak_day, Kind::Plain),
+            format_cell(row.average_bytes, Kind::Bytes),
+            format_cell(row.peak_bytes, Kind::Bytes),
+            format_cell(row.peak_day, Kind::Plain),
         ]
     };
     let heads = [&top.by.to_uppercase(), "USED", "SHARE", "VS. A WEEK AGO", "AVERAGE", "PEAK", "PEAK DAY"];
@@ -183,15 +183,15 @@ fn day_rows(days: &[UsageDay]) -> Vec<Value> {
 fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
-        let (total, closed) = (shown(day.bytes, Kind::Bytes), shown(day.closed, Kind::Plain));
+        let (total, closed) = (format_cell(day.bytes, Kind::Bytes), format_cell(day.closed, Kind::Plain));
         rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), String::new(), closed]);
         rows.extend(day.rows.iter().map(|row| {
             vec![
                 day.day.to_string(),
-                shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
-                shown(row.used_bytes, Kind::Bytes),
-                shown(row.quota_bytes, Kind::Bytes),
-                shown(row.over, Kind::Plain),
+                format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+                format_cell(row.used_bytes, Kind::Bytes),
+                format_cell(row.quota_bytes, Kind::Bytes),
+                format_cell(row.over, Kind::Plain),
                 String::new(),
             ]
         }));

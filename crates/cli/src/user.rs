@@ -9,9 +9,9 @@ use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Pag
 use quartermaster_client::{Client, Request, Secret};
 
 use super::list::{self, Names};
-use super::print::{Field, Kind, Output, grid, lines, shown};
+use super::print::{Field, Kind, Output, format_cell, grid, lines};
 use super::search::Search;
-use super::{Context, Failure, Response, ask, labels};
+use super::{Context, Failure, Response, labels, prompt};
 use crate::warnings;
 
 const EXAMPLES: &str = "\
@@ -30,7 +30,7 @@ Examples:
   quartermaster user whoami";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum UserCommand {
     /// List users
     #[command(visible_alias = "ls")]
@@ -178,7 +178,8 @@ impl UserCommand {
                 out.one(&client.send(Request::edit_user(&name, &changes)).await?.json()?, &COLUMNS)
             }
             UserCommand::Password { name, new_password_file } => {
-                let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+                let password =
+                    prompt::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
                 client.set_password(&name, &NewPassword::new(password.expose())).await?;
                 out.say(&format!("changed the password of {name}"));
                 Ok(())
@@ -216,9 +217,9 @@ fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
 
 fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {
     if is_unknown {
-        return Ok(ask::unknown_password());
+        return Ok(prompt::unknown_password());
     }
-    ask::new_secret(file, "password", "--new-password-file FILE, or --no-password")
+    prompt::new_secret(file, "password", "--new-password-file FILE, or --no-password")
 }
 
 async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {
@@ -226,9 +227,9 @@ async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<Strin
 }
 
 fn lock_out(lock: &LockOut) -> String {
-    let address = shown(&lock.address, Kind::Plain);
-    let since = shown(lock.since, Kind::ExactTime);
-    let until = shown(lock.until, Kind::ExactTime);
+    let address = format_cell(&lock.address, Kind::Plain);
+    let since = format_cell(lock.since, Kind::ExactTime);
+    let until = format_cell(lock.until, Kind::ExactTime);
     format!("locked out from {address} since {since} until {until}\n")
 }
 
@@ -237,7 +238,7 @@ fn rights(all: &Rights) -> String {
     let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
     let products = all.dialects.iter().map(|(product, its)| {
         [("privileges", &its.privileges), ("roles", &its.roles)]
-            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", shown(names, Kind::Plain)))
+            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", format_cell(names, Kind::Plain)))
             .concat()
     });
     format!("{ours}\n{}", products.collect::<String>())
@@ -249,7 +250,7 @@ fn rights_table(rights: &[KnownRight]) -> String {
     let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
     let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
     let row = |right: &KnownRight| -> Vec<String> {
-        let names = products.iter().map(|product| shown(right.dialects.get(*product), Kind::Plain));
+        let names = products.iter().map(|product| format_cell(right.dialects.get(*product), Kind::Plain));
         std::iter::once(right.name.clone()).chain(names).collect()
     };
     grid(&heads, rights.iter().map(row).collect(), &[])

@@ -19,7 +19,7 @@ Examples:
   quartermaster user-group delete reviewers";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum UserGroupCommand {
     /// List user groups
     #[command(visible_alias = "ls")]

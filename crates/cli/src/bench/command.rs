@@ -18,7 +18,7 @@ Examples:
 This command records real usage for made-up slaves. Never run it against a production cluster.";
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Bench {
     /// Kind of request to send
     work: Work,

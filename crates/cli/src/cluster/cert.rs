@@ -20,7 +20,7 @@ Examples:
 
 /// Creates new certificates for a node.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Cert {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::next_step::NewNode;
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, ask};
+use crate::{Context, Failure, prompt};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -24,7 +24,7 @@ If a node has lost its disk, use `cluster prepare --replace` instead. If all nod
 
 /// Creates a cluster.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Init {
     /// The first node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
@@ -71,7 +71,8 @@ impl Init {
             node: Member { name: self.node_name, peer: self.peer, api: self.api },
         };
         cluster.check()?;
-        let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
+        let password =
+            prompt::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
         let password = hash_password(password.expose())?;
         let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
         let dir = EmptyDir::create_with_undo(&self.data_dir, remove_ca)?;

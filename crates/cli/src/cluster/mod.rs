@@ -32,28 +32,19 @@ use crate::warnings;
 const EXAMPLES: &str = "\
 Examples:
   quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
-  quartermaster cluster init --data-dir n1 --operator-dir operator --name eu-1 --node-name n1 \\
-      --peer n1.example:8090 --api https://n1.example:8089 --admin-password-file admin.password
-  quartermaster cluster ticket --operator-dir operator --out n2.ticket --host n2.example
-  quartermaster cluster join --ticket n2.ticket --data-dir n2 --node-name n2 \\
-      --peer n2.example:8090 --api https://n2.example:8089
-  quartermaster cluster reset-admin --operator-dir operator --data-dir n1
-  quartermaster cluster cert --operator-dir operator --data-dir n1
-  quartermaster cluster restore eu-1.backup --data-dir n1 --operator-dir operator --node-name n1 \\
-      --peer n1.example:8090 --api https://n1.example:8089
-  quartermaster cluster rescue --data-dir n1 --operator-dir operator
   quartermaster cluster status
-  quartermaster cluster site operator/ca.pem
   quartermaster cluster members
-  quartermaster cluster promote n2
-  quartermaster cluster remove n2
-  quartermaster cluster update n2 --peer 10.0.0.12:8090
+  quartermaster cluster prepare --replace n2.example
+  quartermaster cluster promote n4
   quartermaster cluster transfer n2
-  quartermaster cluster upgrade --finalize
-  quartermaster cluster time";
+  quartermaster cluster update n2 --peer 10.0.0.22:8090 --api https://10.0.0.22:8089
+  quartermaster cluster remove n3
+  quartermaster cluster site
+  quartermaster cluster time
+  quartermaster cluster upgrade";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum ClusterCommand {
     /// Write the files that nodes start from: to create a cluster, add or replace nodes, or renew certificates
     Prepare(Box<prepare::Prepare>),

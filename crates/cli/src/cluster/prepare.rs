@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::ticket;
 use crate::new_credential::revoke_ticket;
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, ask, files, status};
+use crate::{Context, Failure, files, prompt, status};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ const COLUMNS: [Field; 4] = [
 ];
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Prepare {
     /// Host names or IPv4 addresses of the nodes; the part of a host name before the first dot becomes the node name
     #[arg(required = true, value_name = "NODE")]
@@ -119,7 +119,8 @@ impl Prepare {
     fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
         check_name("--name", &self.name)?;
         check_zone(&self.zone)?;
-        let given = self.admin_password_file.as_deref().map(|file| ask::read_secret(file, "password")).transpose()?;
+        let given =
+            self.admin_password_file.as_deref().map(|file| prompt::read_secret(file, "password")).transpose()?;
         let password = given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned()))?;
         let mut bootstrap = Some(Bootstrap {
             name: self.name.clone(),

@@ -25,7 +25,7 @@ Examples:
 
 /// Recovers a cluster from one surviving disk.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Rescue {
     /// The surviving node's data directory
     #[arg(long, value_name = "DIR")]

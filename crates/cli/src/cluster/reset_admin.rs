@@ -10,7 +10,7 @@ use quartermaster_server::setup::{check_admin, hash_password, is_authority_of};
 use serde_json::json;
 
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, ask, files};
+use crate::{Context, Failure, files, prompt};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,7 +18,7 @@ Examples:
 
 /// Gives an administrator a new password and all permissions, creating the account if necessary.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct ResetAdmin {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
@@ -52,7 +52,7 @@ impl ResetAdmin {
             (None, Some(out)) => out.clone(),
             (None, None) => return Err(Failure::usage("either --data-dir or --out is required")),
         };
-        let password = ask::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+        let password = prompt::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
         let password = Secret::new(hash_password(password.expose())?.to_string());
         let request = AdminReset::sign(&authority, self.admin.clone(), password)?;
         if let Some(data_dir) = &self.data_dir {

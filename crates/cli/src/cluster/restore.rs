@@ -29,7 +29,7 @@ Examples:
 
 /// Creates a cluster from a backup.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Restore {
     /// Backup file
     file: PathBuf,

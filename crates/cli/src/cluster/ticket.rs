@@ -24,7 +24,7 @@ Examples:
 
 /// Creates a ticket.
 #[derive(Debug, Args)]
-#[command(before_help = TICKET_EXAMPLES)]
+#[command(after_help = TICKET_EXAMPLES)]
 pub(crate) struct TicketArgs {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
@@ -72,7 +72,7 @@ Examples:
 
 /// Joins a cluster with a ticket.
 #[derive(Debug, Args)]
-#[command(before_help = JOIN_EXAMPLES)]
+#[command(after_help = JOIN_EXAMPLES)]
 pub(crate) struct Join {
     /// Ticket file
     #[arg(long, value_name = "FILE")]

@@ -17,7 +17,7 @@ Examples:
 
 /// Shows cluster time, or sets it.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Time {
     /// Set cluster time from the clocks of a majority of nodes, even if that moves it backward
     #[arg(long)]

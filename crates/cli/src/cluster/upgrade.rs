@@ -18,7 +18,7 @@ Examples:
 
 /// Shows the progress of an upgrade, or finalizes it.
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Upgrade {
     /// Activate the new version's rules; older versions cannot use this cluster's data afterwards
     #[arg(long)]

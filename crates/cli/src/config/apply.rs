@@ -18,7 +18,7 @@ use super::settings;
 use super::step::{Action, Kind, Step};
 use crate::labels::Slaves;
 use crate::print::{self, Field};
-use crate::{Context, Exit, Failure, ask, files, toml_file, warnings};
+use crate::{Context, Exit, Failure, files, prompt, toml_file, warnings};
 
 /// Without a terminal, a progress line is printed after this many steps.
 const STEPS_PER_LINE: usize = 500;
@@ -98,7 +98,7 @@ impl Apply {
             return Ok(());
         }
         let question = format!("apply this plan and delete {}?", counted(deletions as u64, "object"));
-        ask::confirm(&question, self.yes || deletions == 0 || !ask::is_terminal())?;
+        prompt::confirm(&question, self.yes || deletions == 0 || !prompt::is_terminal())?;
         let Plan { wanted, passwords, mut etags, first, mut objects, .. } = plan;
         let changes_settings = first.iter().any(|step| step.kind == Kind::Settings);
         let installs = first.iter().any(|step| step.kind == Kind::Licenses);
@@ -127,7 +127,7 @@ impl Apply {
     /// Rejects pruning a section that is missing from the file, which is almost certainly a mistake.
     fn check_prune(&self, wanted: &Config) -> Result<(), Failure> {
         let named = super::step::fields(wanted);
-        let mut kinds = self.prune.iter().map(|kind| print::shown(kind, print::Kind::Plain));
+        let mut kinds = self.prune.iter().map(|kind| print::format_cell(kind, print::Kind::Plain));
         kinds.find(|kind| !named.contains_key(kind)).map_or(Ok(()), |kind| {
             let hint = format!("to delete all of them, add an empty table [{kind}]");
             Err(Failure::usage(format!("--prune {kind}: the file has no [{kind}] section")).hint(hint))

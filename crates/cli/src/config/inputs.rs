@@ -20,7 +20,7 @@ use super::found::Found;
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::labels::Slaves;
-use crate::{ask, files, key, print};
+use crate::{files, key, print, prompt};
 
 /// A license in the file that is not installed yet.
 pub(super) struct NewLicense {
@@ -111,10 +111,10 @@ pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Pa
     let new = all(&wanted.users).filter(|(name, _)| get(&found.config.users, name).is_none());
     let read = |name: &str, file: &Path| {
         let at = ["users", name, "password_file"];
-        let secret = ask::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
+        let secret = prompt::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
         password::check(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
     };
-    let unknown = || Ok(ask::unknown_password());
+    let unknown = || Ok(prompt::unknown_password());
     new.map(|(name, user)| {
         Ok((name.clone(), user.password_file.as_ref().map_or_else(unknown, |file| read(name, file))?))
     })

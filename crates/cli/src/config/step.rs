@@ -88,7 +88,12 @@ impl Step {
     pub(super) fn words(&self) -> [String; 4] {
         let changes: Vec<String> = self.changes.iter().map(Change::words).collect();
         let word = print::Kind::Plain;
-        [print::shown(self.action, word), print::shown(self.kind, word), plain(&self.name), changes.join("; ")]
+        [
+            print::format_cell(self.action, word),
+            print::format_cell(self.kind, word),
+            plain(&self.name),
+            changes.join("; "),
+        ]
     }
 }
 

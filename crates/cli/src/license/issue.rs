@@ -46,7 +46,7 @@ const COLUMNS: [Field; 3] =
     [("ACTION", "/action", Kind::Plain), ("LABEL", "/label", Kind::Plain), ("ID", "/license/id", Kind::Plain)];
 
 #[derive(Debug, Args)]
-#[command(before_help = EXAMPLES, group = ArgGroup::new("amount").required(true).multiple(true))]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("amount").required(true).multiple(true))]
 pub(crate) struct Issue {
     /// Number of seats of a type, such as sim=4; can be repeated
     #[arg(long, group = "amount", value_name = "TYPE=COUNT", value_delimiter = ',', value_parser = parse_seats)]

@@ -48,7 +48,7 @@ pub(super) enum LicenseCommand {
         public: Option<PathBuf>,
     },
     /// Sign a license (offline)
-    #[command(before_help = SIGN_EXAMPLES)]
+    #[command(after_help = SIGN_EXAMPLES)]
     Sign {
         /// License format: native, splunk, elastic, redis, immuta or nuix
         #[arg(long, default_value = "native", value_name = "FORMAT", value_parser = format)]
@@ -183,7 +183,7 @@ impl LicenseCommand {
                 }
             }
             LicenseCommand::Inspect { file, key } => inspect(context, file, key),
-            LicenseCommand::Add { files, replay, instead_of } if replay.is_asked() => {
+            LicenseCommand::Add { files, replay, instead_of } if replay.is_requested() => {
                 replay_with(context, &files, replay, instead_of).await
             }
             LicenseCommand::Add { files, .. } => add(context, files).await,
@@ -207,7 +207,7 @@ impl LicenseCommand {
                 print_license(context, license.json.clone(), FIELDS.to_vec(), &license.terms)
             }
             LicenseCommand::Remove { id, yes, replay } => {
-                context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_asked())?;
+                context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_requested())?;
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
                 let request = Request::remove_license(&id);
@@ -216,7 +216,7 @@ impl LicenseCommand {
             LicenseCommand::Revoke { id, series, yes, replay } => {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
-                context.client.confirm(&format!("revoke license {id} permanently?"), yes || replay.is_asked())?;
+                context.client.confirm(&format!("revoke license {id} permanently?"), yes || replay.is_requested())?;
                 let request = Request::revoke_license(&id, series);
                 replay.send_and_say(context, client, request, &format!("revoked license {id}")).await
             }

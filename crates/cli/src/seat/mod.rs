@@ -42,7 +42,7 @@ Examples:
   quartermaster seat history review -o json";
 
 #[derive(Debug, Subcommand)]
-#[command(before_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum SeatCommand {
     /// List seat types, with the number of licensed and used seats
     #[command(visible_alias = "ls")]

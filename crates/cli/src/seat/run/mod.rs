@@ -153,7 +153,7 @@ impl Run {
 
     /// Runs as the wrapper or as the supervisor, which have the same command line.
     fn run_role(&self, context: &Context) -> Result<Outcome, RunError> {
-        if context.client.is_dry_run() || context.client.looks_back() {
+        if context.client.is_dry_run() || context.client.is_as_of() {
             return Err(Failure::usage("this command does not support --dry-run or --at").into());
         }
         let wrapper = std::env::var(WRAPPER_VARIABLE).ok().and_then(|pid| Pid::from_raw(pid.parse().ok()?));

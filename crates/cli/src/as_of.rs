@@ -79,8 +79,8 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
 /// Runs a command. With `--at`, also prints the record and time that the output refers to.
 pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let done = match command {
-        Command::Status(_) if context.client.looks_back() => status(context).await,
-        Command::Cluster(Cluster::Status) if context.client.looks_back() => cluster(context).await,
+        Command::Status(_) if context.client.is_as_of() => status(context).await,
+        Command::Cluster(Cluster::Status) if context.client.is_as_of() => cluster(context).await,
         command => dispatch(command, context).await,
     };
     if let Some(as_of) = context.client.answered_as_of() {
