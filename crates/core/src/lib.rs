@@ -1,4 +1,4 @@
-//! The licensing rules and what readers see of them: pure functions, without a runtime, a clock or a disk.
+//! The licensing rules and read-only views of their state. All functions are pure, and use no runtime, clock or disk.
 
 pub mod codec;
 pub mod domain;

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 
 use tar::{EntryType, Header};
 
-/// The size of a header. Files are padded to a multiple of it.
+/// The size of a header. Files are padded to a multiple of this size.
 const BLOCK: usize = 512;
 /// The end-of-archive marker.
 pub const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];

@@ -16,9 +16,9 @@ const FRESH: u64 = 1;
 const FIRST: u64 = 2;
 /// Maximum size of a writer's lookup table, which is enough for the strings in a thousand reports.
 const MAX_SLOTS: usize = 4_096;
-/// Number of strings that a reader holds without allocating, which is about the number in one report.
+/// Number of strings that a reader can store without allocating. A typical report has about this many.
 const INLINE_TEXTS: usize = 8;
-/// Minimum number of expected strings for which a writer looks for repeats. The stored bytes depend on this value, so
+/// A writer only looks for repeats if it expects at least this many strings. The stored bytes depend on this value, so
 /// changing it requires a new format number.
 const MIN_TEXTS_FOR_TABLE: usize = 8;
 /// Number of payload bits in each byte of a variable-length integer.
@@ -78,8 +78,8 @@ pub struct Writer<'a, 'b> {
     texts: Vec<&'a str>,
     /// Maps a hash to the index of the most recent string with that hash.
     slots: Vec<u16>,
-    /// Caches the slots of strings that were decoded from another dictionary, by their index there. Each entry is the
-    /// slot plus one, or 0 if the slot has not been computed yet.
+    /// Caches the slots of strings that were decoded from another dictionary, keyed by their index in that dictionary.
+    /// Each entry is the slot plus one, or 0 if the slot has not been computed yet.
     known_slots: Vec<u16>,
 }
 

@@ -67,8 +67,8 @@ fn slot_index(text: &str) -> usize {
     usize::try_from(text_hash(text) >> (u64::BITS - SLOTS.trailing_zeros())).unwrap_or_default()
 }
 
-/// Hashes a string for lookup tables. The result is the same on every machine, and its high bits are the best
-/// distributed.
+/// Hashes a string for lookup tables. The result is the same on every machine, and its high bits have the best
+/// distribution.
 ///
 /// The output of [`super::dictionary`] depends on this function and is part of the hash chain, so changing the function
 /// requires a new format number.

@@ -15,8 +15,8 @@ use bincode::config::{self, Configuration, Limit, LittleEndian, Varint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Maximum size of a decoded value. It admits a batch of the largest requests, but stops a forged length from
-/// exhausting memory.
+/// Maximum size of a decoded value. The limit is high enough for a batch of the largest requests, but stops a forged
+/// length from exhausting memory.
 pub const MAX_VALUE_BYTES: usize = 256 << 20;
 
 /// Maximum size of the scratch buffer that a thread keeps between calls.
@@ -59,7 +59,7 @@ pub fn with_encoded<T: Serialize, R>(format: u8, value: &T, with: impl FnOnce(&[
 }
 
 /// Calls `write` with a thread-local scratch buffer, and passes the written bytes to `with`. This lets `with` allocate
-/// exactly once although the length is not known in advance.
+/// exactly once, even though the length is not known in advance.
 pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), with: impl FnOnce(&[u8]) -> R) -> R {
     thread_local! {
         static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
@@ -84,10 +84,10 @@ pub fn encode_into<T: Serialize>(format: u8, value: &T, to: &mut impl std::io::W
     bincode::serde::encode_into_std_write(value, to, config::standard()).expect("plain data always encodes");
 }
 
-/// Decodes a value with the format number `known`, which must span all of `bytes`.
+/// Decodes a value whose format number is `known`. The value must span all of `bytes`.
 ///
 /// # Errors
-/// Returns an error if the bytes are of another format or malformed.
+/// Returns an error if the bytes are malformed or have a different format number.
 pub fn decode<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Malformed> {
     match decode_front(known, bytes)? {
         (value, []) => Ok(value),
@@ -98,7 +98,7 @@ pub fn decode<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Malform
 /// Decodes a value with the format number `known`, and returns it with the remaining bytes.
 ///
 /// # Errors
-/// Returns an error if the bytes are of another format or malformed.
+/// Returns an error if the bytes are malformed or have a different format number.
 pub fn decode_front<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
     let (&found, value) = bytes.split_first().ok_or(Malformed::Empty)?;
     if found != known {

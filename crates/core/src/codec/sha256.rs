@@ -4,7 +4,7 @@ use std::io::{self, Read};
 
 use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
 
-/// A hash of 32 bytes.
+/// A 32-byte hash.
 pub type Hash = [u8; 32];
 
 /// Returns the SHA-256 hash of the concatenated parts.

@@ -46,8 +46,9 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
-/// The format number of a chunk since rules 6. The encoding is unchanged. Version 0.1 does not check the rules when it
-/// loads a checkpoint or snapshot, so the new number is what stops it from continuing under its old rules.
+/// The format number of a chunk since rules version 6. The encoding is unchanged. Version 0.1 does not check the rules
+/// version when it loads a checkpoint or snapshot, so the new number is what stops it from continuing under its old
+/// rules.
 const UPGRADED_FORMAT: u8 = 2;
 /// Maximum number of entries in one chunk. For slaves, that is about a megabyte.
 const MAX_ENTRIES_PER_CHUNK: usize = 4_096;
@@ -65,7 +66,7 @@ enum Chunk {
     Keys(Vec<(Name, Name, KeyReply, Moment)>),
     /// Always the last chunk, so that a truncated checkpoint is detected.
     End,
-    /// Seat data without sessions, queue entries and days; absent if there is none.
+    /// Seat data other than sessions, queue entries and daily statistics. Omitted if there is none.
     Seats(Box<SeatFrame>),
     SeatSessions(Vec<Arc<Session>>),
     SeatQueue(Vec<Arc<QueueEntry>>),
@@ -76,14 +77,14 @@ enum Chunk {
     Members(Vec<(Name, Name)>),
     /// Account licenses.
     AccountLicenses(Vec<(LicenseId, AccountLicense)>),
-    /// Job data without the jobs themselves; absent if there is none.
+    /// Job data other than the jobs themselves. Omitted if there is none.
     JobState(Box<JobFrame>),
     Jobs(Vec<Arc<Job>>),
     Policies(Vec<(Policy, Choice)>),
     Revoked(Vec<LicenseId>),
     RevokedSeries(Vec<(Format, Name)>),
     Issues(Vec<(Format, Name, u64)>),
-    /// The user, address and start of each lock-out.
+    /// The user, address and start time of each lockout.
     LockOuts(Vec<(Name, Name, Begun)>),
     /// When users were last unlocked.
     Unlocked(Vec<(Name, u64)>),
@@ -100,9 +101,9 @@ enum Chunk {
     LateQuotas(Day, Arc<DayQuotas>),
     /// When pools were deleted.
     DeletedPools(Vec<(PoolUid, Day)>),
-    /// Borrow proofs that outlast their seats.
+    /// Borrow proofs that are still valid after their seats have ended.
     Proofs(Vec<((Name, u64), Moment)>),
-    /// Maximum number of recent outage during which leases were held.
+    /// The most recent outage during which leases were held.
     Outage(Outage),
     /// Sessions and queue entries whose leases were extended after an outage.
     Silent(Vec<u64>),
@@ -112,11 +113,11 @@ enum Chunk {
     TokenUse(Vec<(u64, Moment)>),
     ExpiredTokens(Vec<(Moment, Hash)>),
     ExpiredLogins(Vec<(Moment, Hash)>),
-    /// Each account's consumption of its limits.
+    /// How much of its limits each account has used.
     FairUse(Vec<fair_use::Entry>),
     /// Users, and the sources that they are bound to.
     UserSources(Vec<(Name, Name)>),
-    /// The licenses that cover each session, since rules 8.
+    /// The licenses that cover each session, since rules version 8.
     Covers(Vec<cover::Entry>),
 }
 
@@ -207,7 +208,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 
-/// Returns the data about changed licenses and pools that recent days still need. Empty before rules 7.
+/// Returns the chunks for changed licenses and pools that are still needed to account for recent days. There are none
+/// before rules version 7.
 fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
     let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
@@ -215,7 +217,7 @@ fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     removed.chain(quotas).chain(deleted)
 }
 
-/// Returns the chunks for borrow proofs, outages and covers. Empty before rules 7.
+/// Returns the chunks for borrow proofs, outages and license assignments. There are none before rules version 7.
 fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
@@ -223,7 +225,7 @@ fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers)
 }
 
-/// Returns the chunks for the last use and the expiry of tokens. Empty before rules 8.
+/// Returns the chunks for token use and expired tokens. There are none before rules version 8.
 fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     let used = chunked(accounts.tokens.last_used().clone().into_iter(), |part| Chunk::TokenUse(part.collect()));
     let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
@@ -231,7 +233,7 @@ fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
 }
 
-/// Returns the chunks for account limits and source bindings. Empty before rules 8.
+/// Returns the chunks for account limits and source bindings. There are none before rules version 8.
 fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let bindings = chunked(state.accounts.sources.clone().into_iter(), |part| Chunk::UserSources(part.collect()));
     chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings)
@@ -465,7 +467,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
 
 /// Loads a slave, and rebuilds the indexes derived from it.
 fn put_slave(state: &mut State, mut slave: Arc<Slave>) {
-    // A label that equals the GUID shares its allocation, as it did before the checkpoint.
+    // If the label equals the GUID, share one allocation between them, as the original state did.
     if slave.label == slave.id {
         let id = slave.id.clone();
         Arc::make_mut(&mut slave).label = id;

@@ -24,19 +24,20 @@ use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 
-/// The unique id of an intent: the node that accepted it, that node's run, and a counter within the run.
+/// The unique id of an intent. It identifies the node that accepted the intent and the run of that node's process, and
+/// includes a counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IntentId {
     /// The id of the node that accepted the intent.
     pub node: u64,
-    /// A random number drawn when that node started, so that a restart never repeats an id.
+    /// A random number chosen when the node started, so that ids are not reused after a restart.
     pub run: u64,
     /// Counts up from 0 within the run.
     pub number: u64,
 }
 
 impl IntentId {
-    /// The id in records that no intent caused, such as expiries.
+    /// The id used in records that were not caused by an intent, such as expiries.
     pub const NONE: IntentId = IntentId { node: 0, run: 0, number: 0 };
 }
 
@@ -58,7 +59,7 @@ pub struct Intent {
     /// The client's idempotency key, if it sent one.
     pub key: Option<IdempotencyKey>,
     pub command: Command,
-    /// The origin and reason of the request. It is encoded after the other fields, and only since rules 6.
+    /// The origin and reason of the request. It is encoded after the other fields, and only since rules version 6.
     #[serde(skip)]
     pub origin: Option<Box<Origin>>,
 }
@@ -70,9 +71,9 @@ pub enum Command {
     InitCluster(super::cluster::InitCluster),
     /// Changes cluster settings. Absent fields are left unchanged.
     ChangeSettings(ChangeSettings),
-    /// Adopts rules the way the first release did. Newer rules are adopted by [`Command::UpgradeRules`].
+    /// Adopts a rules version using the mechanism of the first release. Newer versions use [`Command::UpgradeRules`].
     AdoptRules {
-        /// The rules' number.
+        /// The rules version.
         rules: u32,
     },
     /// Trusts an issuer's public key.
@@ -89,7 +90,7 @@ pub enum Command {
         /// The license's content hash.
         license: LicenseId,
     },
-    /// Installs a built-in license, which needs no issuer: Splunk's free, forwarder and trial.
+    /// Installs a built-in license, which needs no issuer. These are Splunk's free, forwarder and trial licenses.
     GrantBuiltin {
         grant: super::license::BuiltinGrant,
     },
@@ -106,7 +107,7 @@ pub enum Command {
     DeletePool {
         pool: Name,
     },
-    /// Usage reports of one or many slaves, counted in order.
+    /// Submits usage reports from one or more slaves. The reports are counted in order.
     ReportUsage {
         /// At most [`super::slave::MAX_REPORTS_PER_INTENT`].
         reports: ReportBatch,
@@ -133,15 +134,15 @@ pub enum Command {
         policy: Policy,
         choice: Choice,
     },
-    /// Replaces the license in force of a product that has one license at a time.
+    /// Replaces the active license of a product that allows only one license at a time.
     ReplaceLicense(ReplaceLicense),
-    /// Installs a built-in license in place of the license in force.
+    /// Installs a built-in license in place of the active license.
     StartGrant(StartGrant),
-    /// Revokes a license forever, and removes it if it is installed.
+    /// Revokes a license permanently, and removes it if it is installed.
     RevokeLicense {
         /// The license's content hash.
         license: LicenseId,
-        /// If true, all other issues with the same issuer-assigned id are revoked too.
+        /// If true, all other licenses with the same issuer-assigned id are revoked too.
         series: bool,
     },
     /// Adopts newer rules (`cluster upgrade --finalize`).
@@ -149,12 +150,13 @@ pub enum Command {
     /// This is a separate command because version 0.1 cannot decode it and therefore stops. That version would merely
     /// refuse [`Command::AdoptRules`], and its journal would then diverge from those of the other nodes.
     UpgradeRules {
-        /// The rules' number.
+        /// The rules version.
         rules: u32,
     },
-    /// Sets cluster time. Only under rules 6 or newer.
+    /// Sets cluster time. Requires rules version 6 or later.
     SetTime(SetTime),
-    /// Changes settings together with the backup schedule. This and all later variants require at least rules 6.
+    /// Changes settings together with the backup schedule. This and all later variants require at least rules version
+    /// 6.
     ChangeSchedule {
         /// The settings that [`Command::ChangeSettings`] can change.
         settings: ChangeSettings,
@@ -162,13 +164,14 @@ pub enum Command {
     },
     /// Records the start or end of a backup.
     Backup(BackupCommand),
-    /// Continues from a backup or a surviving disk under a new cluster id.
+    /// Restores the cluster from a backup or a surviving disk, under a new cluster id.
     RestoreCluster(Box<RestoreCluster>),
-    /// Executes a command only if its object meets a condition. This and all later variants require at least rules 7.
+    /// Executes a command only if its target meets a condition. This and all later variants require at least rules
+    /// version 7.
     Conditional(Box<Conditional>),
-    /// Moves slaves into a pool, and removes them from the pools that list them.
+    /// Moves slaves into a pool, and removes them from any other pools that list them.
     MoveSlaves(MoveSlaves),
-    /// Reports on another license server, or forgets one.
+    /// Records data from an external license server, or removes such a server.
     Source(SourceCommand),
 }
 

@@ -76,7 +76,7 @@ pub enum CommandKind {
     RemoveNode,
     /// [`Command::Mark`]
     Mark,
-    /// A license expired. Before rules 7, this kind was also used when a license started.
+    /// A license expired. Before rules version 7, this kind was also used when a license started.
     ExpireLicense,
     /// [`SeatCommand::Checkout`]
     TakeSeat,
@@ -146,7 +146,7 @@ pub enum CommandKind {
     ForgetSource,
     /// [`UserCommand::RecordTokenUse`]
     RecordTokenUse,
-    /// Refusals without their own audit records were counted. This kind has no command.
+    /// Refusals that have no audit record of their own were counted. This kind has no command.
     CountRefusals,
 }
 
@@ -155,8 +155,8 @@ pub enum CommandKind {
 pub enum Class {
     /// Kept forever.
     Audit,
-    /// Kept until a limit on age or size is reached. The audit chain stores each day's bulk head, which authenticates
-    /// these records.
+    /// Kept until an age or size limit is reached. The audit chain stores the head of each day's bulk chain, which
+    /// authenticates these records.
     Bulk,
 }
 
@@ -171,8 +171,8 @@ impl CommandKind {
         CommandKind::RecordTokenUse,
     ];
 
-    /// Returns the chain of records of this kind, unless they are demoted. [`CommandKind::BULK`] lists those of
-    /// [`Class::Bulk`].
+    /// Returns the chain that records of this kind belong to, unless they are demoted. [`CommandKind::BULK`] lists the
+    /// kinds that belong to [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
         use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
@@ -183,7 +183,7 @@ impl CommandKind {
         }
     }
 
-    /// Returns the kind's name as the journal, the CLI and the metrics write it.
+    /// Returns the kind's name as it appears in the journal, the CLI and the metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! Deadlines: licenses that start and end, the end of the license day, and jobs, seats and credentials that expire.
+//! Deadlines: the start and end of licenses, the end of the license day, and the expiry of jobs, seats and credentials.
 //!
 //! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next. In the meantime,
 //! the rules already treat overdue items as ended.
@@ -37,7 +37,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
 }
 
 /// Returns the events of the next deadlines up to `stamp`, at most `budget` of them. The order is roughly
-/// chronological: licenses that ended within the open day, the end of the day, other licenses, jobs, seats,
+/// chronological: licenses that ended within the current day, the end of the day, other licenses, jobs, seats,
 /// credentials.
 pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     if state.cluster_id.is_empty() {
@@ -81,7 +81,7 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     (is_tick || !events.is_empty()).then_some((CommandKind::PassTime, events))
 }
 
-/// Tokens, lock-outs and tickets whose time has passed, at most `budget`.
+/// Tokens, lockouts and tickets whose time has passed, at most `budget`.
 fn ended(state: &State, at: Moment, budget: usize) -> Vec<Event> {
     let mut events = Vec::new();
     let ids: Vec<u64> = state.accounts.tokens.due(at).take(budget).collect();

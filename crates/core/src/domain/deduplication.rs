@@ -14,24 +14,26 @@ use super::seat::SeatCommand;
 use super::seat::event::SeatEvent;
 use super::state::State;
 
-/// Time for which an intent's id is remembered. It is longer than any node retries a proposal.
+/// How long an intent's id is remembered. This is longer than any node keeps retrying a proposal.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
 /// Maximum number of remembered intents: ten minutes at 100 audit records per second.
 pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
-/// Since rules 8, intents younger than this are kept beyond [`MAX_INTENTS_BEFORE_RULES_8`]. Otherwise, a flood from one
-/// account could cause another account's request to be executed twice. It is three times the default request timeout.
+/// Since rules version 8, intents younger than this are kept even if there are more than
+/// [`MAX_INTENTS_BEFORE_RULES_8`]. Otherwise, a flood from one account could cause another account's request to be
+/// executed twice. The value is three times the default request timeout.
 const RECENT_INTENT_MS: u64 = 15_000;
 /// Maximum number of remembered intents, including those younger than [`RECENT_INTENT_MS`].
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
-/// Time for which an idempotency key is remembered. Clients conventionally expect one day.
+/// How long an idempotency key is remembered. Clients conventionally expect one day.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// Maximum number of keys of one account, which take about 20 MB. Before rules 8, this limit applied to the whole
-/// cluster.
+/// Maximum number of idempotency keys per account. This many keys use about 20 MB. Before rules version 8, the limit
+/// applied to the whole cluster.
 pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
-/// Maximum number of keys in the cluster since rules 8. It leaves room for other accounts when one is at its limit.
+/// Maximum number of idempotency keys in the cluster (since rules version 8). This leaves room for other accounts when
+/// one account is at its limit.
 pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
-/// Maximum number of entries that one record evicts from each table. It is more than a record adds, so the tables
-/// shrink, but small enough to take no noticeable time.
+/// Maximum number of entries that one record evicts from each table. This is more than a record adds, so the tables can
+/// shrink, but few enough that eviction takes no noticeable time.
 const MAX_EVICTIONS_PER_RECORD: usize = 4;
 
 /// The result of looking up an intent's idempotency key.
@@ -39,7 +41,7 @@ const MAX_EVICTIONS_PER_RECORD: usize = 4;
 pub(super) enum KeyStatus {
     /// The intent is decided as if it had no key.
     New,
-    /// The record at this position is the reply.
+    /// The key was used before, and the record at this position holds the reply.
     Replied { seq: u64 },
     /// The key was used for a different request.
     OtherRequest { key: Name },
@@ -78,8 +80,8 @@ fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
-/// Remembers a record as the reply to its intent and idempotency key. Entries are dated with the state's time, because
-/// a record that sets cluster time still carries the old time.
+/// Remembers a record as the reply to its intent and idempotency key. Entries use the state's timestamp, because a
+/// record that sets cluster time still carries the old time.
 pub(super) fn remember(state: &mut State, record: &Record) {
     if matches!(record.outcome, Outcome::Repeated { .. }) || record.intent == IntentId::NONE {
         return;
@@ -113,8 +115,8 @@ fn created_id(event: &Event) -> Option<u64> {
     }
 }
 
-/// Returns true if a refusal is remembered as the reply to its key. The other refusals depend on the caller or the
-/// cluster rather than on the request, so a retry with the same key is decided again.
+/// Returns true if a refusal should be stored as the reply for its idempotency key. Other refusals depend on the caller
+/// or the cluster rather than on the request, so a retry with the same key is decided again.
 fn is_final(refusal: &Refusal) -> bool {
     !matches!(
         refusal,

@@ -28,9 +28,9 @@ pub enum Event {
         cluster_id: Name,
         name: Name,
         settings: Settings,
-        /// The license days at that time.
+        /// The license calendar at that time.
         calendar: Calendar,
-        /// The cluster's initial rules.
+        /// The cluster's initial rules version.
         rules: u32,
     },
     /// Settings changed.
@@ -38,7 +38,7 @@ pub enum Event {
         /// The complete new settings.
         settings: Settings,
     },
-    /// Newer rules were adopted.
+    /// A newer rules version was adopted.
     RulesAdopted { rules: u32 },
     /// An issuer key became trusted.
     KeyTrusted { key: TrustedKey },
@@ -92,7 +92,7 @@ pub enum Event {
         name: Name,
         #[serde(deserialize_with = "crate::codec::collections::set")]
         rights: Set<Right>,
-        /// True if it came with the cluster.
+        /// True if the role is built in.
         builtin: bool,
     },
     /// A role was deleted.
@@ -101,20 +101,20 @@ pub enum Event {
     TokenPut { token: Token },
     /// Tokens were revoked, or expired.
     TokensEnded {
-        /// [`Token::id`] of each.
+        /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// A user is locked out from an address.
+    /// A user was locked out from logging in from an address.
     LockedOut {
-        /// The name that was tried.
+        /// The user name in the failed logins.
         user: Name,
-        /// The address that tried.
+        /// The address that the failed logins came from.
         address: Name,
         until: Moment,
     },
-    /// Lock-outs ended.
+    /// Lockouts ended.
     LocksEnded {
-        /// User and address of each.
+        /// The user and address of each lockout.
         locks: Vec<(Name, Name)>,
     },
     /// A ticket was created; its node id will not be used again.
@@ -130,30 +130,31 @@ pub enum Event {
     NodeRemoved { node: u64 },
     /// Every node computes the digest of its state as it was before this record.
     StateMarked,
-    /// One epoch of a slave had too many gaps. The oldest gap was closed: reports that fall into it will be refused.
+    /// A slave's epoch had too many gaps, so the oldest gap was closed. Reports that fall into that gap will be
+    /// refused.
     GapClosed {
         slave: SlaveId,
         epoch: Name,
-        /// The sequences that were missing.
+        /// The sequence numbers that were missing.
         range: Range,
     },
     /// A slave had too many epochs, so the least recently used one was closed.
     EpochClosed { slave: SlaveId, epoch: Name },
-    /// The bounds of the open day changed, because the cluster's time zone changed.
+    /// The start or end of the current day changed, because the cluster's time zone changed.
     CalendarChanged {
-        /// The updated license days.
+        /// The updated license calendar.
         calendar: Calendar,
     },
-    /// An event about seats.
+    /// A seat event.
     Seat(SeatEvent),
     /// A user group was created, or its roles changed.
     UserGroupPut {
         name: Name,
-        /// Roles that its members have besides their own.
+        /// The roles that members have in addition to their own.
         #[serde(deserialize_with = "crate::codec::collections::set")]
         roles: Set<Name>,
     },
-    /// Users joined and left a user group. Holds only the changes, because a group may have thousands of members.
+    /// Users joined or left a user group. Only the changes are stored, because a group may have thousands of members.
     UserGroupMembers {
         name: Name,
         /// New members.
@@ -163,7 +164,7 @@ pub enum Event {
     },
     /// A user group was deleted.
     UserGroupDeleted { name: Name },
-    /// An event about jobs on a seat.
+    /// A job event.
     Job(JobEvent),
     /// A policy was set.
     PolicySet {
@@ -171,13 +172,13 @@ pub enum Event {
         /// The chosen value.
         choice: Choice,
     },
-    /// A license was revoked forever.
+    /// A license was revoked permanently.
     LicenseRevoked {
         license: LicenseId,
-        /// If every issue of it was revoked too: the format, and the issuer's own id.
+        /// The format and the issuer-assigned id, if all licenses with that id were revoked too.
         series: Option<(Format, Name)>,
     },
-    /// All lock-outs of a user ended, and earlier failed logins no longer count.
+    /// All of a user's lockouts ended, and earlier failed logins no longer count.
     UserUnlocked { name: Name },
     /// An administrator reset was executed. Its request cannot be used again.
     AdminReset { request: Hash },
@@ -185,12 +186,13 @@ pub enum Event {
     TimeSet {
         /// The correct time.
         to: Moment,
-        /// The license days after the correction.
+        /// The license calendar after the correction.
         calendar: Calendar,
-        /// The days to be redated, if the open day had a wrong date. In that case, the preceding event closed it.
+        /// The days whose dates must be corrected, if the current day had the wrong date. In that case, the preceding
+        /// event closed the current day.
         wrong: Option<WrongDays>,
     },
-    /// An event about backups.
+    /// A backup event.
     Backup(BackupEvent),
     /// The cluster was restored from a backup or a surviving disk, under a new id.
     ClusterRestored(Box<RestoreCluster>),
@@ -201,14 +203,14 @@ pub enum Event {
         /// The day's totals, including late reports.
         totals: Box<DayTotals>,
     },
-    /// An event about a source.
+    /// A source event.
     Source(SourceEvent),
     /// Tokens were used shortly before this record.
     TokensUsed {
-        /// [`Token::id`] of each.
+        /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// Counts an account's refusals on the open day that have no audit records of their own.
+    /// Records how many of an account's requests were refused on the current day without an audit record of their own.
     RefusalsCounted(Box<RefusalCount>),
     /// A user's source binding was set or removed.
     UserBound { name: Name, source: Option<Name> },
@@ -229,7 +231,7 @@ pub struct ReportCounted {
     pub stack: Name,
     /// The pool that the slave requested.
     pub requested_pool: Name,
-    /// Bytes counted; the sum of `rows`.
+    /// The number of bytes counted, which is the sum of `rows`.
     pub bytes: u64,
     /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
@@ -246,7 +248,8 @@ pub struct DayClosed {
     /// The day that ended.
     pub day: Day,
     pub totals: DayTotals,
-    /// Head of the day's bulk chain. It authenticates the day's bulk records, and outlives them.
+    /// The head of the day's bulk chain. This hash authenticates the day's bulk records, and is kept after they are
+    /// dropped.
     pub bulk_head: Hash,
     /// The calendar that applies after the day is closed.
     pub calendar: Calendar,
@@ -256,20 +259,20 @@ pub struct DayClosed {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayTotals {
     pub bytes: u64,
-    /// Bytes of slaves that were in no pool.
+    /// Bytes reported by slaves that were not in any pool.
     pub unpooled_bytes: u64,
-    /// Reports counted.
+    /// The number of reports counted.
     pub reports: u64,
-    /// Usage by pool number, without pools that used nothing. On the open day it holds deleted pools only, because
+    /// Usage by pool number, omitting unused pools. For the current day, this contains only deleted pools, because
     /// existing pools have their own counters.
     #[serde(deserialize_with = "crate::codec::collections::map")]
     pub pools: Map<PoolUid, DayUse>,
-    /// Usage by stack. On the open day it holds removed stacks only.
+    /// Usage by stack. For the current day, this contains only removed stacks.
     #[serde(deserialize_with = "crate::codec::collections::map")]
     pub stacks: Map<Name, DayUse>,
 }
 
-/// Usage and quota of one day.
+/// The usage and quota for one day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayUse {
     /// Bytes used.
@@ -279,7 +282,7 @@ pub struct DayUse {
 }
 
 impl DayTotals {
-    /// Adds other totals of the same day.
+    /// Adds another set of totals for the same day.
     pub fn add(&mut self, other: &DayTotals) {
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.unpooled_bytes = self.unpooled_bytes.saturating_add(other.unpooled_bytes);
@@ -298,7 +301,7 @@ impl DayUse {
         self.used_bytes = self.used_bytes.saturating_add(other.used_bytes);
     }
 
-    /// Returns true if more was used than allowed.
+    /// Returns true if the usage exceeds the quota.
     #[must_use]
     pub const fn is_over(self) -> bool {
         self.used_bytes > self.quota_bytes

@@ -28,7 +28,8 @@ use crate::codec::{self, Malformed};
 pub const BATCH_FORMAT: u8 = 1;
 /// The format number of a batch after cluster time was set. The stamp is followed by [`Stamp::times_set`].
 const SET_TIME_FORMAT: u8 = 2;
-/// The format number of the first batch after an outage, since rules 7. Its layout is that of [`SET_TIME_FORMAT`].
+/// The format number of the first batch after an outage, since rules version 7. Its layout is that of
+/// [`SET_TIME_FORMAT`].
 const OUTAGE_FORMAT: u8 = 3;
 /// Maximum length of a recorded panic message, which is enough to identify the rule.
 const MAX_PANIC_CHARS: usize = 200;
@@ -95,7 +96,7 @@ impl Ledger {
                 record.is_demoted = repeats::is_demoted(&self.state, &record);
                 let applied = self.commit(record, &counted);
                 each(&self.state, applied, &counted);
-                // If this intent set the time, the rest of the batch must not restore the old one.
+                // If this intent set cluster time, the rest of the batch must not restore the old time.
                 if stamp.times_set != self.state.times_set {
                     stamp = self.valid_stamp(&stamp);
                 }
@@ -112,8 +113,8 @@ impl Ledger {
         }
     }
 
-    /// Handles all deadlines up to `stamp`, for an as-of query about a time without records, such as during an outage.
-    /// The journal position does not advance, and no seats are granted.
+    /// Handles all deadlines up to `stamp`. This is used for as-of queries about a time at which nothing was recorded,
+    /// such as during an outage. The journal position does not advance, and no seats are granted.
     pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
         let heads = self.state.heads;
         // A running cluster would have recorded the end of a lease, so an overdue lease implies an outage.
@@ -136,7 +137,7 @@ impl Ledger {
     }
 
     /// Returns the stamp to apply, which never moves time backward. A stamp that predates a correction of cluster time
-    /// is replaced, because it would undo the correction. A new time zone does not move the open day.
+    /// is replaced, because it would undo the correction. A new time zone does not move the current day.
     fn valid_stamp(&self, stamp: &Stamp) -> Stamp {
         let State { now, calendar, times_set, .. } = self.state;
         if stamp.times_set < times_set {
@@ -173,7 +174,7 @@ impl Ledger {
         bytes: Bytes,
     ) -> Result<Stored, Malformed> {
         self.check_next(record.seq)?;
-        // Reports among other events are applied with those events.
+        // If the reports are stored as individual events, they are applied along with the other events.
         let reports = if matches!(record.outcome, Outcome::Counted(_)) { reports } else { &[] };
         let stored = self.apply_record(record, reports, bytes);
         known_rules(self.state.rules)?;
@@ -182,7 +183,7 @@ impl Ledger {
 
     /// Like [`Ledger::replay`], but skips records about slaves and their usage. Licenses, seats, accounts and settings
     /// stay correct, because they do not depend on those records. The rest of the state, including the chain heads,
-    /// does not.
+    /// becomes inaccurate.
     ///
     /// # Errors
     /// Fails like [`Ledger::replay`].
@@ -226,7 +227,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the next record, for events that no intent caused.
+    /// Builds the next record from events that were not caused by an intent.
     fn system_record(&self, at: Moment, kind: CommandKind, events: Vec<Event>) -> Record {
         let seq = self.state.heads.seq + 1;
         let outcome = Outcome::Done(events);
@@ -241,7 +242,7 @@ impl Ledger {
         Applied { record, stored }
     }
 
-    /// Applies a record to the state, in the same way for new and for replayed records.
+    /// Applies a record to the state. New and replayed records are handled identically.
     fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> Stored {
         let state = &mut self.state;
         let class = record.class();
@@ -290,8 +291,8 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
     decided.unwrap_or_else(|refusal| Outcome::Refused(refusal).into())
 }
 
-/// Checks that this build supports the rules that the cluster has adopted. A build that does not must stop, because it
-/// would decide differently from the other nodes.
+/// Checks that this build supports the rules version that the cluster has adopted. If not, the node must stop, because
+/// it would decide differently from the other nodes.
 ///
 /// # Errors
 /// Returns an error if the rules are newer than [`NEWEST_RULES`].

@@ -1,12 +1,12 @@
 //! The rules of the license master. `decide` turns an intent into events or a refusal, and `evolve` applies the events.
 //!
 //! The rules are deterministic: no clock, randomness, I/O, async, floats, hash-map order or vendor terms. The same log
-//! gives the same state on every node, also when it is replayed years later.
+//! gives the same state on every node, even when it is replayed years later.
 //!
-//! By convention, a function named after a command, such as `pool::create`, decides it. The past tense,
-//! `pool::created`, applies the resulting event. Usage reports are counted in `usage`.
+//! By convention, a function named after a command, such as `pool::create`, decides that command. Its past-tense
+//! counterpart, `pool::created`, applies the resulting event. Usage reports are counted in `usage`.
 
-// A new variant must fail the build wherever it has to be handled.
+// Adding an enum variant must cause a compile error everywhere that it needs to be handled.
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod account;
@@ -45,9 +45,9 @@ use refusal::Refusal;
 use state::State;
 use time::Stamp;
 
-/// Returns the events of deadlines that passed up to `stamp`, and the kind of their record. Handles at most `budget`
-/// deadlines: call it again until it returns `None` or the budget is spent. [`decide`] respects overdue deadlines even
-/// before they are recorded.
+/// Returns the events for deadlines up to `stamp`, and the kind of record to store them in. Handles at most `budget`
+/// deadlines, so call it repeatedly until it returns `None` or the budget is spent. [`decide`] takes overdue deadlines
+/// into account even before they are recorded.
 #[must_use]
 pub fn pass_time(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     deadline::next(state, stamp, budget)

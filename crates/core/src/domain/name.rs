@@ -45,8 +45,9 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
     if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(name) }) }
 }
 
-/// Refuses an invalid name for a new object. Since rules 6, this includes names with surrounding whitespace, `.` and
-/// `..` (which cannot appear in a URL path), and user names with a colon (which Basic authentication cannot carry).
+/// Refuses an invalid name for a new object. Since rules version 6, this includes names with surrounding whitespace,
+/// `.` and `..` (which cannot appear in a URL path), and user names with a colon (which Basic authentication cannot
+/// carry).
 ///
 /// # Errors
 /// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.

@@ -1,4 +1,4 @@
-//! Details of audit records: the origin and reason of a request, and the parameters of a refused one.
+//! Details of audit records: the origin and reason of a request, and its parameters if it was refused.
 //!
 //! Usage reports and heartbeats are too frequent to carry these details.
 
@@ -24,7 +24,7 @@ pub const MAX_REASON_CHARS: usize = 500;
 /// Returns a client's address as it is stored in commands.
 ///
 /// On a dual-stack listener, an IPv4 client has an address such as `::ffff:10.0.0.5`. Version 0.1 does not normalize
-/// this, and all nodes must count addresses alike, so it is normalized only since rules 6.
+/// this, and all nodes must count addresses alike, so it is normalized only since rules version 6.
 #[must_use]
 pub fn client_address(rules: u32, address: IpAddr) -> Name {
     let address = if rules.normalizes_addresses() { address.to_canonical() } else { address };

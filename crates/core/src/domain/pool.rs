@@ -73,8 +73,8 @@ pub struct Pools {
     pub by_slave: Map<SlaveId, Set<Name>>,
     /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
-    /// The days on which pools were deleted, since rules 7. A pool's history is kept as long as a kept day may refer
-    /// to it.
+    /// The days on which pools were deleted, since rules version 7. A pool's history is kept as long as a kept day may
+    /// refer to it.
     #[serde(skip)]
     pub deleted_on: Map<PoolUid, Day>,
     /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.

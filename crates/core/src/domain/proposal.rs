@@ -26,7 +26,7 @@ const INTENT_FORMAT: u8 = 1;
 const ORIGIN_FORMAT: u8 = 4;
 
 impl Intent {
-    /// Encodes the intent under these rules, for the accepting node to send to the leader.
+    /// Encodes the intent for the given rules version, so that the accepting node can send it to the leader.
     #[must_use]
     pub fn encode(&self, rules: u32) -> Bytes {
         Intent::encode_parts(rules, self.id, &self.actor, self.key.as_ref(), &self.command, self.origin.as_deref())
@@ -62,7 +62,8 @@ impl Intent {
     /// Decodes an intent.
     ///
     /// # Errors
-    /// Returns an error if the bytes are not an intent, or it adopts rules that this build does not know.
+    /// Returns an error if the bytes are not an intent, or if the intent adopts a rules version that this build does
+    /// not support.
     pub fn decode(bytes: &[u8]) -> Result<Intent, codec::Malformed> {
         let intent: Intent = match bytes.first() {
             Some(&BATCH_FORMAT) => {

@@ -23,7 +23,7 @@ use crate::codec;
 pub const RECORD_FORMAT: u8 = 1;
 /// The format number of a record that is followed by its [`Details`].
 pub const DETAILED_FORMAT: u8 = 4;
-/// The format number of a demoted record, which is followed by its optional [`Details`]. Only since rules 8.
+/// The format number of a demoted record, which is followed by its optional [`Details`]. Used since rules version 8.
 pub const DEMOTED_FORMAT: u8 = 5;
 
 /// The result of deciding an intent.
@@ -106,11 +106,10 @@ pub struct Record {
     pub kind: CommandKind,
     pub outcome: Outcome,
     /// The origin of the request and, if it was refused, its parameters. `None` for usage reports, for the cluster's
-    /// own records, and before rules 6.
+    /// own records, and before rules version 6.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// True if the record is in the bulk chain although its kind belongs to the audit chain, because it repeats many
-    /// others.
+    /// True if the record was moved from the audit chain to the bulk chain because it repeats many earlier records.
     #[serde(skip)]
     pub is_demoted: bool,
 }
@@ -197,10 +196,11 @@ impl Record {
 }
 
 impl Heads {
-    /// Returns the heads after appending a record with these bytes. `rules` are those in force after the record.
+    /// Returns the heads after appending a record with these bytes. `rules` is the rules version in effect after the
+    /// record.
     ///
-    /// Since rules 6, the audit chain covers each record's hash instead of its bytes. An export can therefore replace a
-    /// record with its hash and still be verified.
+    /// Since rules version 6, the audit chain covers each record's hash instead of its bytes. An export can therefore
+    /// replace a record with its hash and still be verified.
     #[must_use]
     pub fn after(&self, rules: u32, class: Class, bytes: &[u8]) -> Heads {
         let mut heads = Heads { seq: self.seq + 1, ..*self };
@@ -212,8 +212,8 @@ impl Heads {
         heads
     }
 
-    /// Returns the journal's public digest at this position. It covers both chains, and also the position, because each
-    /// record contains its own.
+    /// Returns the journal's public digest at this position. The digest covers both chains. It also covers the
+    /// position, because each record includes its own position.
     #[must_use]
     pub fn digest(&self) -> Hash {
         blake3(&[&self.audit, &self.bulk])

@@ -24,7 +24,7 @@ pub enum Refusal {
     CredentialStale,
     /// The actor's roles do not allow the command.
     NotAllowed {
-        /// The right that is needed.
+        /// The required right.
         needs: Right,
     },
     /// The same idempotency key was used for a different request.
@@ -37,7 +37,7 @@ pub enum Refusal {
     },
     /// A number is out of range.
     OutOfRange {
-        /// The name of the number.
+        /// The name of the parameter.
         what: Name,
         /// The requested value.
         asked: u64,
@@ -46,24 +46,24 @@ pub enum Refusal {
         /// The maximum.
         most: u64,
     },
-    /// The rules are newer than this cluster's nodes know, or older than those in force.
+    /// The requested rules version is newer than the nodes support, or older than the current version.
     RulesUnknown {
-        /// The requested rules.
+        /// The requested rules version.
         asked: u32,
-        /// The rules in force.
+        /// The current rules version.
         current: u32,
-        /// The newest rules that the deciding node supports.
+        /// The newest rules version that the deciding node supports.
         newest: u32,
     },
     /// No trusted key has this id.
     NoSuchKey { key: Name },
-    /// The key is trusted already.
+    /// The key is already trusted.
     KeyExists { key: Name },
     /// The license's key was distrusted.
     KeyDistrusted { key: Name, since: Moment },
     /// No installed license has this id.
     NoSuchLicense { license: Name },
-    /// The license is installed already.
+    /// The license is already installed.
     LicenseExists { license: LicenseId },
     /// The license has expired.
     LicenseExpired { expired: Moment },
@@ -75,11 +75,12 @@ pub enum Refusal {
         /// The group that the license names.
         group: Name,
     },
-    /// The trial was already granted once in this cluster.
+    /// This cluster has already used its trial.
     TrialUsed,
     /// The license group does not exist.
     NoSuchGroup { group: Name },
-    /// The group cannot be activated, because it has no stack or is a trial that was left.
+    /// The group cannot be activated, because it has no stack or is a trial group that the cluster has switched away
+    /// from.
     GroupUnavailable { group: Name },
     /// The stack does not exist.
     NoSuchStack { stack: Name },
@@ -149,7 +150,7 @@ pub enum Refusal {
     NoSuchNode { node: u64 },
     /// The node was removed permanently.
     NodeWasRemoved { node: u64 },
-    /// The slave has usage on the open day, and cannot be forgotten until that day is closed.
+    /// The slave has usage on the current day, and cannot be forgotten until that day is closed.
     SlaveReportedToday { slave: Name },
     /// No license grants this seat type.
     NoSuchSeatType {
@@ -167,11 +168,11 @@ pub enum Refusal {
         seat_type: Name,
         /// Number of licensed seats.
         count: u64,
-        /// Seats held.
+        /// Number of seats in use.
         held: u64,
         /// Free seats that are reserved for others.
         kept: u64,
-        /// Clients in the queue.
+        /// Number of clients in the queue.
         waiting: u64,
     },
     /// Too few workers are free.
@@ -185,9 +186,9 @@ pub enum Refusal {
     },
     /// The seat type's allow or deny list excludes the user.
     SeatNotAllowed { seat_type: Name, user: Name },
-    /// The user has as many seats and queue entries of the type as its rules allow.
+    /// The user has reached the per-user limit on seats and queue entries for this seat type.
     SeatsPerUser { seat_type: Name, user: Name, limit: u32 },
-    /// The address has as many seats and queue entries of the type as its rules allow.
+    /// The address has reached the per-address limit on seats and queue entries for this seat type.
     SeatsPerAddress { seat_type: Name, address: Name, limit: u32 },
     /// No session or queue entry has ever had this id.
     NoSuchSeat { id: u64 },
@@ -205,7 +206,7 @@ pub enum Refusal {
     /// The seat type's limit on borrowed seats has been reached.
     BorrowBeyondLimit {
         seat_type: Name,
-        /// Seats borrowed.
+        /// Number of borrowed seats.
         borrowed: u64,
         limit: u64,
     },
@@ -229,9 +230,9 @@ pub enum Refusal {
     },
     /// The licensed number of accounts has been reached.
     NoAccountSeat {
-        /// Accounts that take a seat.
+        /// Number of accounts that use a seat.
         taken: u64,
-        /// Seats of all valid licenses, including soft seats.
+        /// Total number of seats in all valid licenses, including soft seats.
         seats: u64,
     },
     /// The license was removed, and its terms forbid installing it again.
@@ -257,14 +258,14 @@ pub enum Refusal {
     NoSuchChoice { policy: Policy, choice: Choice },
     /// The license was revoked.
     LicenseRevoked { license: LicenseId },
-    /// A higher issue of the license was installed before.
+    /// A later issue of the license has already been installed.
     LicenseSuperseded {
         /// The number of this issue.
         number: u64,
-        /// The highest issue that was installed.
+        /// The highest issue number that has been installed.
         newest: u64,
     },
-    /// The license is not valid yet, and installing it would put it in force at once.
+    /// The license is not valid yet, but would become the active license as soon as it is installed.
     NotYetValid {
         /// The start of the validity period.
         starts: Moment,
@@ -285,20 +286,20 @@ pub enum Refusal {
     },
     /// The change would disable features, and the caller has not acknowledged that.
     NeedsAcknowledgement {
-        /// The type of the license in force; empty if there is none.
+        /// The type of the active license, or empty if there is none.
         from: Name,
         /// The type of the license that would replace it.
         to: Name,
-        /// True if the new license is older than the one in force.
+        /// True if the new license is older than the active one.
         older: bool,
     },
     /// The cluster's policy rejects signed basic licenses.
     SignedBasicRefused,
-    /// A feature is in use that the license lacks.
+    /// A feature that is in use is not included in the license.
     FeatureInUse { feature: Name },
     /// This administrator reset has already been executed.
     AdminResetUsed,
-    /// The token of this seat was used for a credential or for another seat.
+    /// A seat token was used to manage a credential or to access another seat.
     SeatTokenOnly { id: u64 },
     /// The object no longer has the version that the request expects.
     ChangedMeanwhile {
@@ -306,7 +307,7 @@ pub enum Refusal {
         what: Name,
         name: Name,
     },
-    /// The request expects that no such object exists.
+    /// The request requires that the object does not exist yet, but it does.
     NameTaken {
         /// The kind of object.
         what: Name,
@@ -314,7 +315,7 @@ pub enum Refusal {
     },
     /// The source does not exist.
     NoSuchSource { source: Name },
-    /// The vendor's license does not allow a borrow of this length.
+    /// The vendor's license does not allow a seat to be borrowed for this long.
     BorrowBeyondLicense { seat_type: Name, longest_ms: u64 },
     /// A restricted token was used to create a credential.
     RestrictedToken,

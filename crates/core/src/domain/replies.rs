@@ -1,5 +1,5 @@
-//! Tables that map intents and idempotency keys to the records that replied to them. The `deduplication` module decides
-//! what is stored and for how long.
+//! Tables that map intents and idempotency keys to the records that hold their replies. The `deduplication` module
+//! decides what is stored and for how long.
 
 use serde::{Deserialize, Serialize};
 

@@ -38,7 +38,7 @@ predicates! {
         chains_record_hashes,
         /// Checkpoints use a format number that version 0.1 cannot load.
         has_upgraded_checkpoints,
-        /// Users can be unlocked, and a new password ends their lock-outs.
+        /// Users can be unlocked, and a new password ends their lockouts.
         can_unlock_users,
         /// An operator can reset an administrator's account.
         can_reset_admins,
@@ -72,7 +72,7 @@ predicates! {
         has_extended_licenses,
         /// Late reports count against the quotas of their own day.
         keeps_late_quotas,
-        /// A change of time zone takes effect at the end of the open day.
+        /// A change of time zone takes effect at the end of the current day.
         defers_zone_changes,
         /// The final totals of all kept days are recorded, including days that closed under older rules.
         backfills_final_totals,

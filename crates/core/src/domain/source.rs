@@ -22,8 +22,8 @@ pub const MAX_SOURCES: usize = 2_000;
 pub const MAX_ITEMS_PER_SOURCE: usize = 1_000;
 /// Maximum number of meters and licenses of all sources together.
 pub const MAX_SOURCE_ITEMS: usize = 20_000;
-/// Since rules 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so that an
-/// unbound account cannot leave them without room.
+/// Since rules version 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
+/// that an unbound account cannot leave them without room.
 const BOUND_FACTOR: usize = 2;
 /// Number of days for which a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
@@ -34,7 +34,7 @@ const MAX_ZONE_DAYS: u32 = 2;
 /// Maximum number of removed meters whose history is kept.
 const MAX_FORMER_METERS: usize = 20;
 
-/// A command about a source. Only since rules 7.
+/// A command about a source. Only since rules version 7.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceCommand {
     /// Reports an agent's attempt to read the source.

@@ -42,7 +42,7 @@ pub struct Heads {
     pub seq: u64,
     /// Head of the audit chain.
     pub audit: Hash,
-    /// Head of the open day's bulk chain; zero before its first record.
+    /// Head of the current day's bulk chain; zero before its first record.
     pub bulk: Hash,
 }
 
@@ -56,7 +56,7 @@ pub struct State {
     pub heads: Heads,
     /// Cluster time: the latest stamp that was applied.
     pub now: Moment,
-    /// The license days around now; the open day is `calendar.today`.
+    /// The license days around now; the current day is `calendar.today`.
     pub calendar: Calendar,
     /// The cluster's id; empty before the cluster is initialized.
     pub cluster_id: Name,
@@ -75,9 +75,9 @@ pub struct State {
     pub placements: Placements,
     /// Remembered ids of usage reports.
     pub report_ids: ReportIds,
-    /// Usage of the open day and of closed ones.
+    /// Usage of the current day and of closed ones.
     pub usage: Usage,
-    /// Users, roles, tokens, lock-outs and user groups.
+    /// Users, roles, tokens, lockouts and user groups.
     pub accounts: Accounts,
     /// Nodes, and tickets for new ones.
     pub nodes: Nodes,

@@ -1,7 +1,7 @@
 //! Time as the rules see it: timestamps from the log, and license days.
 //!
-//! Nothing here reads a clock or knows a time zone: the leader stamps every batch with its moment and the
-//! calendar around it.
+//! Nothing here reads a clock or deals with time zones. Instead, the leader stamps every batch with the current time
+//! and the boundaries of the surrounding license days.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Versions of editable objects, and commands that are conditional on a version (`If-Match`), since rules 7.
+//! Versions of editable objects, and commands that are conditional on a version (`If-Match`), since rules version 7.
 //!
 //! A version is a hash of the object's editable fields, so it needs no state of its own and usage never changes it.
 

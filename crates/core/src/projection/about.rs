@@ -1,4 +1,4 @@
-//! The subject of a record by its display name, for lists of records and for searches.
+//! Finds the display name of a record's subject, for use in record lists and searches.
 
 use super::slaves::label;
 use crate::domain::command::CommandKind;

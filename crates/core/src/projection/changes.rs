@@ -1,4 +1,4 @@
-//! The differences between two states that affect what may be used, for previews of writes.
+//! Compares what two states allow to be used. This is how writes are previewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

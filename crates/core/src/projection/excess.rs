@@ -1,5 +1,5 @@
-//! Use that exceeds the licenses, other than the daily quota. No rule prevents this, because levels are only reported,
-//! and existing seats and accounts are kept when licenses shrink.
+//! Usage that exceeds a license limit other than the daily quota. The rules cannot prevent this, because gauges are
+//! merely reported, and existing seats and accounts are kept when licenses shrink.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Usage by hour of arrival. Reports are not summed individually: the open day's counters are sampled when an hour
+//! Usage by hour of arrival. Reports are not summed individually: the current day's counters are sampled when an hour
 //! ends, and the increase is attributed to that hour. No decision depends on this data.
 
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ impl Volume {
         Volume { bytes: totals.bytes, stacks: stacks.collect() }
     }
 
-    /// Returns the counters of the open day.
+    /// Returns the counters of the current day.
     fn today(state: &State) -> Volume {
         let mut volume = Volume::of_day(&state.usage.today);
         let stacks = state.licensing.stacks.values();
@@ -42,7 +42,7 @@ impl Volume {
         volume
     }
 
-    /// Returns the counters of the open day without the reports of its last record.
+    /// Returns the counters of the current day without the reports of its last record.
     fn before(record: &Record, state: &State) -> Volume {
         let mut volume = Volume::today(state);
         for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
@@ -67,8 +67,8 @@ impl Volume {
     }
 }
 
-/// Usage of the last hours. It is counted since rules 6: older checkpoints cannot hold it, so a node that restarted
-/// would know less than the others.
+/// Usage of the last hours. It is counted since rules version 6: older checkpoints cannot hold it, so a node that
+/// restarted would know less than the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hours(Option<Arc<Counted>>);
 

@@ -1,4 +1,4 @@
-//! Messages for operators. They are computed from the state, with ids that are equal on all nodes.
+//! Messages for operators. They are computed from the state, and have the same ids on every node.
 
 use std::cell::LazyCell;
 

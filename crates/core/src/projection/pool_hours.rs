@@ -16,7 +16,7 @@ use crate::domain::time::{Day, Moment};
 
 type Bytes = BTreeMap<PoolUid, u64>;
 
-/// Recent usage by pool. It is counted since rules 7, because older checkpoints cannot hold it.
+/// Recent usage by pool. It is counted since rules version 7, because older checkpoints cannot hold it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHours(Option<Arc<Counted>>);
 

@@ -1,4 +1,5 @@
-//! The largest sourcetypes and slaves of each pool, by day. Counted since rules 7; no decision depends on it.
+//! The sourcetypes and slaves with the most usage in each pool, by day (since rules version 7). No decision depends on
+//! this data.
 //!
 //! Entries that are dropped to bound the size still count, because readers derive the remainder from the pool's total.
 
@@ -18,7 +19,7 @@ use crate::domain::time::Day;
 
 /// Maximum number of closed days that are kept.
 pub const MAX_CLOSED_DAYS: usize = 35;
-/// Maximum number of sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
+/// Maximum number of sourcetypes of all pools on the current day. One pool has at most [`MAX_NAMES_PER_DAY`].
 const MAX_OPEN_NAMES: usize = 20_000;
 /// Maximum number of sourcetypes, and of slaves, that a closed day keeps of one pool.
 const MAX_NAMES_PER_POOL: usize = 100;
@@ -49,7 +50,7 @@ struct Closed {
 pub struct PoolUsage {
     /// The first day that was counted from its start; `None` until counting begins.
     since: Option<Day>,
-    /// The sourcetypes of the open day. Its slaves are in the state.
+    /// The sourcetypes of the current day. Its slaves are in the state.
     open: Bytes,
     /// Number of those sourcetypes in each pool.
     counts: Map<PoolUid, usize>,
@@ -101,7 +102,7 @@ impl PoolUsage {
         self.since
     }
 
-    /// Adds bytes of the open day.
+    /// Adds bytes of the current day.
     pub(super) fn add(&mut self, pool: PoolUid, sourcetype: &Name, bytes: u64) {
         let key = (pool, sourcetype.clone());
         if let Some(sum) = self.open.get_mut(&key) {
@@ -169,7 +170,7 @@ impl PoolUsage {
         }
     }
 
-    /// Returns the sourcetypes that are known of a pool on a closed day or, without one, on the open day.
+    /// Returns the sourcetypes that are known of a pool on a closed day or, without one, on the current day.
     pub(super) fn sourcetypes(&self, closed: Option<Day>, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
         let bytes = closed.map_or(Some(&self.open), |day| Some(&self.closed.get(&day)?.sourcetypes.bytes));
         bytes.into_iter().flat_map(move |bytes| of_pool(bytes, pool))

@@ -1,5 +1,5 @@
-//! Finds slaves by pool, status and name. A search may visit all slaves, so it does as few lookups as possible for
-//! each.
+//! Finds slaves by pool, status and name. A search may visit all slaves, so it does as few lookups per slave as
+//! possible.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

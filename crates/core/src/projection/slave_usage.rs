@@ -1,5 +1,5 @@
-//! Usage of closed days by slave. A slave stores only the bytes of its last day, so they are copied here when the day
-//! closes. No decision depends on the copy.
+//! Per-slave usage for closed days. A slave stores only its most recent day's usage, so that value is copied here when
+//! the day closes. No decision depends on the copy.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The largest consumers of a day, compared with their usual usage.
+//! The largest consumers on a given day, compared with their typical usage.
 
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use crate::domain::seat::history;
 use crate::domain::state::State;
 
 /// The state as far as audit records tell it: licenses, pools, people, and who holds which seat. It has no slaves, no
-/// usage of the open day, and no renewed leases.
+/// usage of the current day, and no renewed leases.
 #[derive(Debug, Default)]
 pub struct Trail {
     /// The state after the last record.
@@ -20,7 +20,7 @@ impl Trail {
         self.state.now = record.at;
         for event in record.outcome.events().iter() {
             before(&self.state, event);
-            // Slaves appear in bulk records, and tokens and lock-outs end there.
+            // Slaves appear in bulk records, and tokens and lockouts end there.
             let needs_bulk = matches!(
                 event,
                 Event::SlaveEdited { .. }

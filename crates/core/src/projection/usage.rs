@@ -70,13 +70,13 @@ impl Dimension {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Written", into = "Written")]
 pub struct UsageHistory {
-    /// The open day.
+    /// The current day.
     today: Day,
     /// Number of days that are kept.
     retention_days: u32,
     /// Bytes of other days by day and dimension, then by name.
     days: Map<(Day, Dimension), Map<Name, u64>>,
-    /// Bytes of the open day, in the order of [`Dimension::ALL`], by name: what nearly every report adds to.
+    /// Bytes of the current day, in the order of [`Dimension::ALL`], by name: what nearly every report adds to.
     open: [Map<Name, u64>; Dimension::ALL.len()],
     /// Bytes of closed days by slave. A checkpoint has them in chunks of their own.
     pub slaves: SlaveDays,
@@ -88,10 +88,10 @@ pub struct UsageHistory {
     pub pools: PoolUsage,
 }
 
-/// A history as stored in checkpoints: the open day is stored like all others.
+/// A history as stored in checkpoints: the current day is stored like all others.
 #[derive(Serialize, Deserialize)]
 struct Written {
-    /// The open day.
+    /// The current day.
     today: Day,
     /// Number of days that are kept.
     retention_days: u32,
@@ -122,7 +122,7 @@ impl UsageHistory {
         self.add(&mut sums);
     }
 
-    /// Adds a record, except for bytes of the open day. These go to `sums`, because most reports of one apply share
+    /// Adds a record, except for bytes of the current day. These go to `sums`, because most reports of one apply share
     /// their names, and must be [added](UsageHistory::add) after the last record. `decoded` has the record's
     /// [reports](Outcome::reports) if they are decoded already; if it is empty, they are read from the record.
     pub fn fold_record(&mut self, record: &Record, decoded: &[CountedReport<'_>], sums: &mut Sums) {
@@ -183,7 +183,7 @@ impl UsageHistory {
         self.retention_days = settings.retention_days;
     }
 
-    /// Moves the open day to the other days.
+    /// Moves the current day to the other days.
     fn put_away(&mut self) {
         for (dimension, names) in Dimension::ALL.into_iter().zip(std::mem::take(&mut self.open)) {
             if !names.is_empty() {
@@ -241,7 +241,7 @@ impl UsageHistory {
         }
     }
 
-    /// Adds the sums of the open day's reports.
+    /// Adds the sums of the current day's reports.
     pub fn add(&mut self, sums: &mut Sums) {
         let sourcetypes = &sums.dimensions[Dimension::Sourcetype as usize].names;
         sums.pools.drain(..).for_each(|(pool, name, bytes)| self.pools.add(pool, &sourcetypes[name].0, bytes));
@@ -338,7 +338,7 @@ fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
     }
 }
 
-/// Returns the usage of a closed or open day by pool and stack, or `None` if the day is not kept.
+/// Returns the usage of a closed or current day by pool and stack, or `None` if the day is not kept.
 #[must_use]
 pub fn totals_on(state: &State, date: Day) -> Option<DayTotals> {
     if date == state.calendar.today { Some(day::totals(state)) } else { state.usage.days.get(&date).cloned() }

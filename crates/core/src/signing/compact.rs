@@ -1,9 +1,9 @@
 //! Single-line license keys without whitespace, which survive JSON strings, web forms and files that lost their line
 //! breaks.
 //!
-//! `NAME.KEY.PAYLOAD.SIGNATURE`: the format's name, the issuer key's id, and the claims in JSON and the Ed25519
-//! signature in base64url without padding. The signature covers the format's name and the payload, so that a license
-//! key of one format is never valid in another.
+//! `NAME.KEY.PAYLOAD.SIGNATURE`: the format's name, the issuer key's id, the claims in JSON, and the Ed25519 signature.
+//! The last two are encoded as unpadded base64url. The signature covers the format's name and the payload, so that a
+//! license key of one format is never valid in another.
 
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! All integers are big-endian. The signature is RSASSA-PKCS1-v1_5 with SHA-512 over [`Spec::canonical`]; the magic is
-//! random and ignored. From version 4 on, the fingerprint is the SHA-256 of the key's SubjectPublicKeyInfo. Earlier
+//! random and ignored. Since version 4, the fingerprint is the SHA-256 of the key's SubjectPublicKeyInfo. Earlier
 //! fingerprints are ignored, and every trusted RSA key is tried.
 
 use std::sync::Arc;

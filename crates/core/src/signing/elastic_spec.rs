@@ -1,5 +1,5 @@
-//! The fields of an Elasticsearch license: parsed and validated as the product does it, and written in the canonical
-//! form that is signed.
+//! The fields of an Elasticsearch license. They are parsed and validated the same way as in Elasticsearch, and written
+//! in a canonical form for signing.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use serde_json::{Map, Value};

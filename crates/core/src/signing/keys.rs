@@ -1,6 +1,7 @@
 //! Issuer keys: Ed25519 for our own formats, RSA-2048 with SHA-512 for Elasticsearch's layout.
 //!
-//! Private keys are PKCS#8 in PEM, public ones SubjectPublicKeyInfo in PEM, so that openssl can read and create both.
+//! Private keys use PKCS#8 and public keys use SubjectPublicKeyInfo, both PEM-encoded, so that openssl can read and
+//! create both.
 
 use std::fmt;
 

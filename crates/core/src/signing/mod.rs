@@ -1,9 +1,9 @@
 //! License documents, which the issuer signs offline and nodes parse and verify.
 //!
-//! The claims of a document are used only after the signature over exactly those bytes was verified with a key that the
-//! operator trusts. The signature algorithm comes from the trusted key, never from the document.
+//! The claims of a document are used only after the signature over exactly those bytes has been verified with a key
+//! that the operator trusts. The signature algorithm comes from the trusted key, never from the document.
 //!
-//! Each format has its own file, and one match arm in `document` for everything that reads it.
+//! Each format has its own file, and `document` dispatches to it.
 
 pub mod claims;
 mod compact;

@@ -1,4 +1,4 @@
-//! PEM armor: one block of canonical base64. Text around it, which openssl and mail add, is ignored.
+//! PEM armor: one block of canonical base64. Surrounding text, such as that added by openssl or email, is ignored.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -7,9 +7,9 @@
 //! ```
 //!
 //! The base64 holds a format number, eight bytes that identify the key, 64 bytes of signature, and the payload: a JSON
-//! object of claims. The signature covers the payload's bytes exactly. White space is allowed anywhere between the
-//! characters, and the two characters `\n` count as a line end, because mail, YAML and shells change line ends. The
-//! canonical block is stored.
+//! object of claims. The signature covers the payload's bytes exactly. Whitespace is allowed anywhere between the
+//! characters, and the two characters `\n` count as a line ending, because email, YAML and shells change line endings.
+//! The block is stored in canonical form.
 
 use std::sync::Arc;
 

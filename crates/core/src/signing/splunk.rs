@@ -12,9 +12,9 @@
 //! ```
 //!
 //! The signature covers the payload element's own bytes, from `<payload>` to `</payload>`, exactly as written. Line
-//! ends count as `\n`, because web forms change them. Nothing else is allowed in a document: no other element,
-//! attribute, comment or processing instruction. A DTD is refused before parsing, so the only entities are XML's five
-//! predefined ones.
+//! endings are normalized to `\n`, because web forms change them. Nothing else is allowed in a document: no other
+//! element, attribute, comment or processing instruction. A DTD is rejected before parsing, so the only entities are
+//! XML's five predefined ones.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Bindings, which restrict the slave and (since rules 8) the source that an account may report for.
+//! Bindings, which restrict the slave and (since rules version 8) the source that an account may report for.
 //!
 //! | bound to | usage of | readings of |
 //! |---|---|---|

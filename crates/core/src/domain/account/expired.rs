@@ -1,4 +1,4 @@
-//! Hashes of expired tokens, kept since rules 8 so that a caller can be told why its token is rejected.
+//! Hashes of expired tokens. Since rules version 8, these are kept so that the error can say that a token has expired.
 
 use crate::domain::name::{Hash, Map, Set};
 use crate::domain::time::Moment;

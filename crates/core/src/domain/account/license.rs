@@ -1,7 +1,7 @@
 //! Account licenses, which limit the number of user accounts, provide login notices, and define what happens on expiry.
 //!
 //! Without such a license, the number of accounts is unlimited. Accounts that can manage users or install licenses, and
-//! accounts that are bound to a slave, never take a seat and are never shut out.
+//! accounts that are bound to a slave, never use a seat and are never denied access.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,47 +1,47 @@
-//! The table of lock-outs, with its index.
+//! The table of lockouts, with its index.
 
 use serde::{Deserialize, Serialize};
 
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Lock-outs of a user from an address, and when they end. A checkpoint holds the fields in this order.
+/// Lockouts of a user from an address, and when they end. A checkpoint holds the fields in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locks {
     ends: Map<(Name, Name), Moment>,
     deadlines: Set<(Moment, Name, Name)>,
 
-    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules.
-    /// When each lock-out began.
+    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules. When each
+    // lockout began.
     #[serde(skip)]
     begun: Map<(Name, Name), Begun>,
-    /// The journal position at which each user was last unlocked. Earlier lock-outs, and the failed logins that nodes
+    /// The journal position at which each user was last unlocked. Earlier lockouts, and the failed logins that nodes
     /// have counted, no longer apply. This makes unlocking O(1) in the number of addresses.
     #[serde(skip)]
     unlocked: Map<Name, u64>,
 }
 
-/// The start of a lock-out.
+/// The start of a lockout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Begun {
     /// Cluster time.
     pub at: Moment,
-    /// Journal position just before the lock-out was recorded.
+    /// Journal position just before the lockout was recorded.
     pub after: u64,
 }
 
-/// An active lock-out.
+/// An active lockout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockOut {
     pub address: Name,
-    /// The start time, or `None` if the lock-out began under the first release's rules.
+    /// The start time, or `None` if the lockout began under the first release's rules.
     pub since: Option<Moment>,
     /// The end time.
     pub until: Moment,
 }
 
 impl Locks {
-    /// Returns the number of lock-outs.
+    /// Returns the number of lockouts.
     #[must_use]
     pub fn len(&self) -> usize {
         self.ends.len()
@@ -53,7 +53,7 @@ impl Locks {
         self.ends.is_empty()
     }
 
-    /// Returns when the lock-out of a user from an address ends, or `None` if there is none, or the user was unlocked
+    /// Returns when the lockout of a user from an address ends, or `None` if there is none, or the user was unlocked
     /// since.
     #[must_use]
     pub fn get(&self, user: &Name, address: &Name) -> Option<Moment> {
@@ -61,14 +61,14 @@ impl Locks {
         self.ends.get(&lock).copied().filter(|_| self.holds(&lock))
     }
 
-    /// Returns true if the user has not been unlocked since the lock-out began.
+    /// Returns true if the user has not been unlocked since the lockout began.
     fn holds(&self, lock: &(Name, Name)) -> bool {
         self.unlocked
             .get(&lock.0)
             .is_none_or(|unlocked| self.begun.get(lock).is_some_and(|begun| begun.after > *unlocked))
     }
 
-    /// Returns a user's active lock-outs, ordered by address.
+    /// Returns a user's active lockouts, ordered by address.
     pub fn of_user<'a>(&'a self, user: &'a Name, now: Moment) -> impl Iterator<Item = LockOut> + 'a {
         let locks = self.ends.range((user.clone(), Name::default())..).take_while(move |(lock, _)| lock.0 == *user);
         locks.filter(move |(lock, until)| **until > now && self.holds(lock)).map(|(lock, until)| LockOut {
@@ -84,13 +84,13 @@ impl Locks {
         &self.unlocked
     }
 
-    /// Returns when lock-outs began.
+    /// Returns when lockouts began.
     #[must_use]
     pub fn begun(&self) -> &Map<(Name, Name), Begun> {
         &self.begun
     }
 
-    /// Ends all lock-outs of a user. `after` is the last record.
+    /// Ends all lockouts of a user. `after` is the last record.
     pub fn unlock(&mut self, user: &Name, after: u64) {
         self.unlocked.insert(user.clone(), after);
     }
@@ -100,24 +100,24 @@ impl Locks {
         self.unlocked.remove(user);
     }
 
-    /// Notes when a lock-out began.
+    /// Notes when a lockout began.
     pub fn begin(&mut self, user: &Name, address: &Name, begun: Begun) {
         self.begun.insert((user.clone(), address.clone()), begun);
     }
 
-    /// Returns when the next lock-out ends.
+    /// Returns when the next lockout ends.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
         self.deadlines.get_min().map(|due| due.0)
     }
 
-    /// Returns the lock-outs that end up to a moment, the earliest first: (user, address).
+    /// Returns the lockouts that end up to a moment, the earliest first: (user, address).
     pub fn due(&self, to: Moment) -> impl Iterator<Item = (Name, Name)> {
         let due = self.deadlines.iter().take_while(move |due| due.0 <= to);
         due.map(|(_, user, address)| (user.clone(), address.clone()))
     }
 
-    /// Locks a user out from an address until a moment. Replaces an earlier lock-out.
+    /// Locks a user out from an address until a moment. Replaces an earlier lockout.
     pub fn insert(&mut self, user: &Name, address: &Name, until: Moment) {
         if let Some(before) = self.ends.insert((user.clone(), address.clone()), until) {
             self.deadlines.remove(&(before, user.clone(), address.clone()));
@@ -125,7 +125,7 @@ impl Locks {
         self.deadlines.insert((until, user.clone(), address.clone()));
     }
 
-    /// Adjusts the times of a lock-out after cluster time was set back.
+    /// Adjusts the times of a lockout after cluster time was set back.
     pub(in crate::domain) fn redate(&mut self, user: &Name, address: &Name, date: impl Fn(Moment) -> Moment) {
         let lock = (user.clone(), address.clone());
         if let Some(until) = self.ends.get(&lock).copied() {
@@ -136,7 +136,7 @@ impl Locks {
         }
     }
 
-    /// Ends a lock-out: (user, address).
+    /// Ends a lockout: (user, address).
     pub fn remove(&mut self, lock: &(Name, Name)) {
         if let Some(until) = self.ends.remove(lock) {
             self.deadlines.remove(&(until, lock.0.clone(), lock.1.clone()));
@@ -144,7 +144,7 @@ impl Locks {
         }
     }
 
-    /// Returns true if the index has as many entries as there are lock-outs.
+    /// Returns true if the index has as many entries as there are lockouts.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.deadlines.len() == self.ends.len() && self.begun.len() <= self.ends.len()

@@ -1,4 +1,4 @@
-//! Commands and events for users, roles, tokens and lock-outs. The types are in `user`, and groups are in `user_group`.
+//! Commands and events for users, roles, tokens and lockouts. The types are in `user`, and groups are in `user_group`.
 
 mod admin_reset;
 pub mod binding;
@@ -42,9 +42,9 @@ pub const MAX_TOKENS: usize = 1_000_000;
 pub const MAX_TOKENS_PER_USER: usize = 1_000;
 /// Maximum lifetime of a token.
 const MAX_TOKEN_MS: u64 = 366 * 24 * 3_600_000;
-/// Maximum number of lock-outs, so that an attacker with many addresses cannot exhaust memory.
+/// Maximum number of lockouts, so that an attacker with many addresses cannot exhaust memory.
 pub const MAX_LOCKOUTS: usize = 100_000;
-/// Maximum duration of a lock-out.
+/// Maximum duration of a lockout.
 const MAX_LOCKOUT_MS: u64 = 24 * 3_600_000;
 /// Maximum length of a password hash in PHC format.
 const MAX_PHC_CHARS: usize = 512;
@@ -378,7 +378,7 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_text("address", address, MAX_NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
-    // Anybody can try nonexistent names, so these must leave room for the lock-outs that protect real accounts.
+    // Anybody can try nonexistent names, so these must leave room for the lockouts that protect real accounts.
     let max = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS / 2
     } else {
@@ -390,14 +390,14 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
 }
 
-/// Returns the end of a user's lock-out from an address, or `None` if they are not locked out.
+/// Returns the end of a user's lockout from an address, or `None` if they are not locked out.
 #[must_use]
 pub fn locked_until(state: &State, user: &Name, address: &Name) -> Option<Moment> {
     state.accounts.locks.get(user, address).filter(|until| *until > state.now)
 }
 
 pub(super) fn user_put(state: &mut State, name: &Name, user: &User) {
-    // A lock-out protects one password against guessing, so it ends when that password is replaced or first set.
+    // A lockout protects one password against guessing, so it ends when that password is replaced or first set.
     let has_new_password = state.accounts.users.get(name).is_none_or(|before| before.password != user.password);
     if state.rules.can_unlock_users() && has_new_password {
         state.accounts.locks.unlock(name, state.heads.seq);

@@ -1,4 +1,5 @@
-//! Authorization: a table of the right that each command requires. Anything that the table does not allow is refused.
+//! Authorization: a table that maps each command to the right it requires. Anything that the table does not allow is
+//! refused.
 
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
 use super::{license, restricted, seat_token};

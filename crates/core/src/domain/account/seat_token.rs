@@ -1,7 +1,7 @@
 //! Restrictions on seat tokens.
 //!
 //! A seat's token is exposed to the job that runs on the seat, so it must not give access to the account or to other
-//! seats. It keeps its user's other rights, because some programs receive no other token when they log in.
+//! seats. The token keeps its user's other rights, because some programs receive no other token when they log in.
 
 use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};
@@ -14,7 +14,7 @@ use crate::domain::state::State;
 /// The rights that a seat's token never has.
 pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
 
-/// Returns the seat to which a credential is limited. Before rules 7, none is.
+/// Returns the seat to which a credential is limited. Before rules version 7, none is.
 #[must_use]
 pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
     let id = session_of(state, credential).filter(|_| state.rules.limits_seat_tokens())?;

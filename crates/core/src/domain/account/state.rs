@@ -1,4 +1,4 @@
-//! The state of all accounts: users, roles, tokens, lock-outs and user groups.
+//! The state of all accounts: users, roles, tokens, lockouts and user groups.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Tracking of when tokens were last used, since rules 8. Nodes collect the uses that they see and record them in
+//! Tracks when each token was last used (since rules version 8). Each node collects token uses and records them in
 //! batches.
 
 use super::user::Token;

@@ -138,7 +138,7 @@ pub enum TokenKind {
     Api,
     /// Issued with a seat, and valid exactly as long as the seat's session.
     Seat,
-    /// An API token that cannot create credentials. Only under rules 8 or newer.
+    /// An API token that cannot create credentials. Only under rules version 8 or newer.
     Restricted,
 }
 
@@ -228,7 +228,7 @@ pub enum UserCommand {
         user: Name,
         /// The address that tried.
         address: Name,
-        /// The duration of the lock-out.
+        /// The duration of the lockout.
         for_ms: u64,
     },
     /// Creates or replaces a user group.
@@ -249,7 +249,7 @@ pub enum UserCommand {
     },
     /// Deletes a user group; its members stay.
     DeleteUserGroup { name: Name },
-    /// Ends all lock-outs of a user, and resets the count of failed logins on every node.
+    /// Ends all lockouts of a user, and resets the count of failed logins on every node.
     UnlockUser { name: Name },
     /// Makes a user an enabled administrator with this password, creating the account if necessary. Only nodes send
     /// this command, after verifying the operator's signature.
@@ -261,14 +261,14 @@ pub enum UserCommand {
         /// argon2id hash in PHC form.
         password: Name,
     },
-    /// Records that tokens were used. Only nodes send this command, and only since rules 8.
+    /// Records that tokens were used. Only nodes send this command, and only since rules version 8.
     RecordTokenUse {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
     },
-    /// Like [`UserCommand::CreateUser`], and binds the user to a source. Only under rules 8 or newer.
+    /// Like [`UserCommand::CreateUser`], and binds the user to a source. Only under rules version 8 or newer.
     CreateBoundUser { name: Name, password: Name, roles: Set<Name>, slave: Option<SlaveId>, source: Name },
-    /// Like [`UserCommand::EditUser`], and binds the user to a source, or to none. Only under rules 8 or newer.
+    /// Like [`UserCommand::EditUser`], and binds the user to a source, or to none. Only under rules version 8 or newer.
     EditBoundUser {
         name: Name,
         roles: Option<Set<Name>>,

@@ -1,6 +1,6 @@
 //! User groups and the roles that their members share. Not to be confused with license groups.
 //!
-//! The members of a group have its roles besides their own. Seat rules and reservations may name a group in place of a
+//! Members have the group's roles in addition to their own. Seat rules and reservations may name a group in place of a
 //! user.
 
 use serde::{Deserialize, Serialize};

@@ -83,7 +83,7 @@ pub enum NodeCommand {
     Join(JoinNode),
     /// Removes a node permanently: its id is never used again.
     Remove { node: u64 },
-    /// Records a member's new addresses. Since rules 7.
+    /// Records a member's new addresses. Since rules version 7.
     Update { node: u64, address: NodeAddress },
 }
 

@@ -22,9 +22,9 @@ pub struct Settings {
     pub silent_after_ms: u64,
     /// If a report has more distinct tuples (source, sourcetype, host, index) than this, host and source are dropped.
     pub squash_threshold: u32,
-    /// Failed logins of one user from one address before a lock-out.
+    /// Failed logins of one user from one address before a lockout.
     pub lockout_failures: u32,
-    /// Duration of a lock-out.
+    /// Duration of a lockout.
     pub lockout_ms: u64,
     /// Lifetime of a login's token.
     pub session_ms: u64,

@@ -1,8 +1,9 @@
-//! Correction of cluster time by an administrator, after it has followed wrong clocks.
+//! Lets an administrator correct cluster time after it was taken from incorrect clocks.
 //!
-//! When time moves forward, deadlines that pass are handled as after an outage. When it moves back, everything that was
-//! created under the wrong time is shifted by the same amount, so it keeps its remaining lifetime and nothing that had
-//! ended is revived. Licenses are the exception: they follow the calendar, so they can become valid again.
+//! When time moves forward, the skipped deadlines are handled the same way as after an outage. When it moves back,
+//! everything that was created under the wrong time is shifted by the same amount, so it keeps its remaining lifetime
+//! and nothing that had ended is revived. Licenses are the exception: they follow the calendar, so they can become
+//! valid again.
 
 use std::sync::Arc;
 
@@ -28,12 +29,12 @@ use crate::domain::usage::day;
 pub struct SetTime {
     /// The correct time, according to the clocks of a majority of nodes.
     pub to: Moment,
-    /// The license days around `to`. The open day is never one that has already been closed.
+    /// The license days around `to`. The current day is never one that has already been closed.
     pub calendar: Calendar,
 }
 
 /// Sets cluster time. Moving forward leaves the calendar unchanged, and the next batch closes the day. Moving back
-/// closes the open day if its date is wrong.
+/// closes the current day if its date is wrong.
 pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>, Refusal> {
     let SetTime { to, calendar } = *set;
     check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
@@ -172,7 +173,7 @@ fn credentials_back(state: &mut State, back: Back) {
     for (id, at) in state.accounts.tokens.last_used().clone() {
         state.accounts.tokens.set_last_used(id, back.moment(at));
     }
-    // Lock-outs and tickets are short-lived, so they all keep their remaining time.
+    // Lockouts and tickets are short-lived, so they all keep their remaining time.
     let locks: Vec<_> = state.accounts.locks.due(NEVER).collect();
     for (user, address) in locks {
         state.accounts.locks.redate(&user, &address, |at| at.minus_ms(back.ms));

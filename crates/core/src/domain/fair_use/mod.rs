@@ -1,9 +1,9 @@
-//! Per-account limits on shared resources, since rules 8. The limits are far above normal use. They ensure that a
-//! stolen password or a runaway client is stopped before it affects other accounts.
+//! Per-account limits on shared resources, since rules version 8. The limits are far above normal use. They ensure that
+//! a stolen password or a runaway client is stopped before it affects other accounts.
 //!
-//! The counters are updated from records, so a replay gives the same numbers. They begin again with each license day,
-//! and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps repeated
-//! requests out of the audit chain.
+//! The counters are updated from records, so a replay gives the same numbers. They are reset at the start of each
+//! license day, and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps
+//! repeated requests out of the audit chain.
 
 pub mod repeats;
 pub mod reports;
@@ -57,7 +57,7 @@ impl Limit {
     }
 }
 
-/// An account's consumption on the open day.
+/// An account's consumption on the current day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
     /// Bytes in the account's usage reports, including late ones.
@@ -76,11 +76,11 @@ pub struct Spent {
     pub reached: Option<Limit>,
 }
 
-/// The counters of all accounts. Empty before rules 8.
+/// The counters of all accounts. Empty before rules version 8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FairUse {
     accounts: Map<Name, Spent>,
-    /// The number of similar audit records on the open day, by account and a hash of their common fields.
+    /// The number of similar audit records on the current day, by account and a hash of their common fields.
     repeats: Map<(Name, u64), u32>,
     /// Refusals that no audit record has counted yet.
     unlisted: Map<RefusalKey, RefusalCount>,
@@ -101,13 +101,13 @@ pub enum Entry {
 }
 
 impl FairUse {
-    /// Returns what an account has used on the open day.
+    /// Returns what an account has used on the current day.
     #[must_use]
     pub fn spent(&self, user: &str) -> Spent {
         self.accounts.get(user).copied().unwrap_or_default()
     }
 
-    /// Returns the refusals of the open day that only bulk records hold so far.
+    /// Returns the refusals of the current day that only bulk records hold so far.
     pub fn unlisted(&self) -> impl Iterator<Item = &RefusalCount> {
         self.unlisted.values()
     }
@@ -187,7 +187,7 @@ pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal>
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
 }
 
-/// Returns the accounts that a limit has refused on the open day, by name.
+/// Returns the accounts that a limit has refused on the current day, by name.
 pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
     state.fair_use.accounts.iter().filter_map(|(user, spent)| {
         let is_full = spent.journal_bytes >= MAX_JOURNAL_BYTES && check_journal(state, user).is_err();

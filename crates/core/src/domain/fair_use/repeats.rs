@@ -1,6 +1,6 @@
 //! Keeps repeated requests out of the audit chain, which is never dropped.
 //!
-//! Refusals, no-op requests, lock-outs and source descriptions can be repeated indefinitely. The first ones of each day
+//! Refusals, no-op requests, lockouts and source descriptions can be repeated indefinitely. The first few each day
 //! become audit records. Later ones get the same response, but are demoted to bulk records. Before the day closes, an
 //! audit record states how many refusals were demoted, so the counts stay exact.
 

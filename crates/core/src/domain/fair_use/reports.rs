@@ -1,7 +1,8 @@
-//! Limits on the usage reports of an account: bytes, report ids and new slaves.
+//! Per-account limits on usage reports: bytes, report ids and new slaves.
 //!
-//! A bound account has the limits of one slave, and counters of its own, so no other account can use them up. An
-//! unbound account has these limits for each slave, and larger ones for all of them together.
+//! An account that is bound to a slave has the per-slave limits and its own counters, so no other account can use up
+//! its allowance. An unbound account has the same limits for each slave, and higher limits for all of its slaves
+//! combined.
 
 use std::collections::{BTreeMap, BTreeSet};
 

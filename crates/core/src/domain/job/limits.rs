@@ -1,4 +1,4 @@
-//! Limits that licenses set besides seats and workers: concurrent users, legal holds, and audited data.
+//! License limits other than seats and workers: concurrent users, legal holds and audited data.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Jobs that run on a held seat. A session that is closed while it has jobs ends when they finish.
 //!
-//! A session runs as many jobs at once as it has workers, at least one. The others wait in the order in which they were
-//! submitted. The duration of a job is given when it is submitted, and its end is a deadline in the log, so it is the
-//! same on every node and survives restarts. No function here loops over all sessions.
+//! A session runs one job per worker at a time, or a single job if it has no workers. Further jobs wait in the order in
+//! which they were submitted. The duration of a job is given when it is submitted, and its end is a deadline in the
+//! log, so it is the same on every node and survives restarts. No function here loops over all sessions.
 
 mod apply;
 pub mod limits;
@@ -24,10 +24,10 @@ use super::time::Moment;
 
 /// Maximum number of running and queued jobs in a session. Each change to a job visits the others.
 pub const MAX_JOBS_PER_SESSION: usize = 100;
-/// Maximum number of jobs of one account, including ended ones whose result is remembered. Before rules 8, of all
-/// accounts together.
+/// Maximum number of jobs of one account, including ended ones whose result is remembered. Before rules version 8, of
+/// all accounts together.
 pub const MAX_JOBS_PER_ACCOUNT: usize = 100_000;
-/// Maximum number of jobs in the cluster since rules 8, so that one account leaves room for the others.
+/// Maximum number of jobs in the cluster since rules version 8, so that one account leaves room for the others.
 pub const MAX_JOBS: usize = 2 * MAX_JOBS_PER_ACCOUNT;
 /// Maximum run time of a job.
 pub const MAX_RUN_MS: u64 = 24 * 3_600_000;

@@ -1,7 +1,7 @@
-//! The quotas, seats and accounts that licenses grant for one license day, since rules 7.
+//! The quotas, seats and accounts that licenses grant for one license day, since rules version 7.
 //!
-//! A license that is removed or distrusted before it expires does not count for the open day. Removing or distrusting
-//! it after its expiry has no effect on that day.
+//! A license that is removed or distrusted before it expires does not count for the current day. Removing or
+//! distrusting it after its expiry has no effect on that day.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl<'a> Entitlement<'a> {
         }
     }
 
-    /// Collects the licenses for the open day so far.
+    /// Collects the licenses for the current day so far.
     #[must_use]
     pub fn today(state: &'a State) -> Entitlement<'a> {
         Entitlement::new(state, &state.licensing.removed_today, state.calendar.starts[0], state.calendar.ends)
@@ -98,7 +98,7 @@ impl<'a> Entitlement<'a> {
     }
 }
 
-/// Returns the copy of a removed license that the open day still needs, which is `None` unless it expired today.
+/// Returns the copy of a removed license that the current day still needs, which is `None` unless it expired today.
 #[must_use]
 pub fn kept_after_removal(state: &State, license: &License, kept: &[Arc<License>]) -> Option<Arc<License>> {
     let expired_today = license.expires <= state.now && end_of(license.expires) > state.calendar.starts[0];

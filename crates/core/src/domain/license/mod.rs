@@ -1,7 +1,7 @@
 //! Licenses: their terms, validity, installation and removal.
 //!
-//! The node that accepts a license parses it and verifies its signature (module `signing`). Here a license is already a
-//! plain value.
+//! The node that accepts a license parses it and verifies its signature (module `signing`). This module only deals with
+//! licenses that have already been parsed and verified.
 
 pub(super) mod builtin;
 pub mod entitlement;
@@ -124,7 +124,7 @@ pub enum Term {
     Cluster(Name),
     /// The license's number among the issues of its series.
     Issue(IssueOrder),
-    /// Restrictions on the vendor's program. Since rules 7.
+    /// Restrictions on the vendor's program. Since rules version 7.
     Program(ProgramTerms),
 }
 
@@ -392,7 +392,7 @@ pub(super) fn schedule(state: &mut State, license: &License) {
     }
 }
 
-/// Extends the installed licenses to their bridged second and their last day, when rules 7 are adopted.
+/// Extends the installed licenses to their bridged second and their last day, when rules version 7 are adopted.
 pub(super) fn cover_last_days(state: &mut State) {
     for (id, license) in state.licensing.licenses.clone() {
         let ends = license.ends(state);

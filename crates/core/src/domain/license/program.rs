@@ -1,4 +1,4 @@
-//! The terms under which a vendor's own program runs, since rules 7.
+//! The terms under which a vendor's own program runs, since rules version 7.
 //!
 //! The program enforces these terms itself, using the proof of its seat. The site is not part of the state, so it is
 //! checked by the node that accepts the license.
@@ -48,7 +48,7 @@ impl License {
         Some(format!("{key}/{}", self.issue).into())
     }
 
-    /// Returns true if nodes without rules 7 would decode or decide this license differently.
+    /// Returns true if nodes without rules version 7 would decode or decide this license differently.
     #[must_use]
     pub fn needs_rules_7(&self) -> bool {
         self.program().is_some() || self.is_numbered() || self.terms.len() > MAX_TERMS_BEFORE_RULES_7

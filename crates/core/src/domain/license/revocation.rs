@@ -1,4 +1,4 @@
-//! Licenses that cannot be installed again: revoked ones, and issues that a higher one has superseded.
+//! Licenses that cannot be installed again, because they were revoked or superseded by a later issue.
 
 use super::in_force;
 use super::{Format, License, LicenseId, Term};

@@ -1,4 +1,5 @@
-//! Stacks and groups. Licenses of one kind add up to a stack, and stacks that can be used together form a group.
+//! Stacks and groups. Licenses of the same kind are combined into a stack, and stacks that can be used together form a
+//! group.
 
 use std::sync::Arc;
 
@@ -50,7 +51,8 @@ pub struct Stack {
     pub label: Name,
     /// The kind of the stack's licenses.
     pub kind: Name,
-    /// The open day's quota so far, in bytes. Since rules 7, a license that expired today still counts for it.
+    /// The current day's quota so far, in bytes. Since rules version 7, a license that expired today still counts for
+    /// it.
     pub quota_bytes: u64,
     /// The largest `max_violations` of the licenses that count.
     pub max_violations: u32,
@@ -161,7 +163,7 @@ pub(in crate::domain) fn refresh(state: &mut State, id: &Name) {
     state.licensing.active_stacks = active(state);
 }
 
-/// Recomputes the open day's quota of all stacks, by rules 7.
+/// Recomputes the current day's quota of all stacks, by rules version 7.
 pub(in crate::domain) fn refresh_quotas(state: &mut State) {
     let quotas = Entitlement::today(state).quotas();
     for id in state.licensing.stacks.keys().cloned().collect::<Vec<_>>() {

@@ -1,4 +1,4 @@
-//! The state of licensing: keys, licenses, and the stacks that they add up to.
+//! The licensing state: keys, licenses and the stacks that the licenses form.
 
 use std::sync::Arc;
 
@@ -39,7 +39,8 @@ pub struct Licensing {
     /// The highest issue of each license whose issues are numbered. A lower issue cannot be installed.
     #[serde(skip)]
     pub issues: Map<(Format, Name), u64>,
-    /// Licenses that expired on the open day and were removed afterwards, without their text. They count for that day.
+    /// Licenses that expired on the current day and were removed afterwards, without their text. They count for that
+    /// day.
     #[serde(skip)]
     pub removed_today: Arc<Vec<Arc<License>>>,
     /// Features that a license has or that a violation switches off, in order, and whether the active group has them.

@@ -1,7 +1,9 @@
-//! The validity of licenses, and their sums at an instant and over a license day, since rules 7.
+//! Determines which licenses are valid, and what they grant in total at a given instant or over a license day (since
+//! rules version 7).
 //!
 //! An expiry at 23:59:59 means the end of that day, so the license stays valid through that second: the *bridged
-//! second*. It closes the gap to a renewal that starts at 00:00:00, and never adds to one that starts within it.
+//! second*. This closes the gap before a renewal that starts at 00:00:00. If the renewal starts during that second, the
+//! two licenses are not added together.
 
 use super::License;
 use crate::domain::rules::Rules;
@@ -60,7 +62,7 @@ pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
 }
 
 /// Returns the amount granted for the day from `first` to `last`, inclusive. This is the largest of the sums at `last`
-/// and just before each expiry within the day. For the open day, `last` is now.
+/// and just before each expiry within the day. For the current day, `last` is now.
 #[must_use]
 pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     let before_expiry = grants.iter().map(|grant| end_of(grant.expires).minus_ms(1));

@@ -1,6 +1,7 @@
 //! Warnings and violations, which are computed on demand from the days on which pools exceeded their quota.
 //!
-//! A warning belongs to the slave: it stays with it when the slave moves or another group becomes active.
+//! Warnings belong to slaves, so a slave keeps its warnings when it moves to another pool or another group becomes
+//! active.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};

@@ -172,7 +172,7 @@ fn check_limits(
         return Err(Refusal::SeatsPerUser { seat_type: seat_type.clone(), user: user.clone(), limit });
     }
     let has = |address: &Name| seats.per_address.get(&(seat_type.clone(), address.clone())).copied().unwrap_or(0);
-    // Sessions from before rules 6 may have the same address in IPv4-mapped form.
+    // Sessions from before rules version 6 may have the same address in IPv4-mapped form.
     let old = || if state.rules.normalizes_addresses() { has(&format!("::ffff:{address}").into()) } else { 0 };
     match rules.per_address.filter(|limit| has(address) + old() >= *limit) {
         Some(limit) => Err(Refusal::SeatsPerAddress { seat_type: seat_type.clone(), address: address.clone(), limit }),

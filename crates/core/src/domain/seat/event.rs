@@ -1,4 +1,4 @@
-//! Events of seats. Like every event, each one carries all data that is needed to apply it.
+//! Seat events. Like all events, they contain everything needed to apply them.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ pub enum EndCause {
     HolderGone,
     /// The queue entry can never be served: the type now has fewer workers than it needs.
     Hopeless,
-    /// The lease ended before the open day began, usually during an outage. Since rules 7.
+    /// The lease ended before the current day began, usually during an outage. Since rules version 7.
     LeaseEndedEarlier,
 }
 
@@ -90,9 +90,9 @@ pub enum SeatEvent {
         /// All variants.
         rules: Box<SeatRules>,
     },
-    /// The cluster serves again, and the leases that were alive will be extended. Since rules 7.
+    /// The cluster serves again, and the leases that were alive will be extended. Since rules version 7.
     OutageEnded { began: Moment, ended: Moment },
-    /// Leases were extended after an outage. Since rules 7.
+    /// Leases were extended after an outage. Since rules version 7.
     Extended {
         /// Sessions and queue entries, and when they end now.
         leases: Vec<(u64, Moment)>,

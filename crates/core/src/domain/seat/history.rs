@@ -1,4 +1,4 @@
-//! Daily statistics of each seat type: peaks, checkouts, denials, and how the queue was served.
+//! Daily statistics for each seat type: peaks, checkouts, denials and queue activity.
 //!
 //! A checkout that is later served from the queue is not a denial: it counts as queued and served. Denials are
 //! checkouts that were refused outright, and clients that left the queue without a seat.
@@ -55,7 +55,7 @@ pub struct SeatDay {
     pub peak_workers: u64,
     /// Maximum number of clients in the queue at a time.
     pub peak_waiting: u64,
-    /// Seats that licenses granted for the day. On the open day, and before rules 7: at its last change.
+    /// Seats that licenses granted for the day. On the current day, and before rules version 7: at its last change.
     pub count: u64,
     /// Total time for which the ended sessions were held.
     pub held_ms: u64,
@@ -75,7 +75,7 @@ pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) 
     day
 }
 
-/// Counts what is held and who waits on the open day, so that it has its peaks even if nothing happens on it.
+/// Counts what is held and who waits on the current day, so that it has its peaks even if nothing happens on it.
 pub(in crate::domain) fn carry_over(state: &mut State) {
     for (seat_type, tally) in state.seats.tallies.clone() {
         if tally.held > 0 || tally.waiting > 0 {

@@ -151,7 +151,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
 }
 
 /// Returns the first expiry from `from` on after which the licenses have no room for this session besides the other
-/// borrowed ones, or `wanted` if that is earlier. Workers count since rules 8.
+/// borrowed ones, or `wanted` if that is earlier. Workers count since rules version 8.
 fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
     if wanted <= from {
         return wanted;

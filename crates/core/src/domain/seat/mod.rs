@@ -1,7 +1,7 @@
 //! Floating seats: their types, commands and limits. The cluster never grants more seats than are licensed.
 //!
 //! A session holds one seat, and possibly workers, until it is returned or its lease ends. If no seat is free, a client
-//! may wait in a queue. No function here loops over all sessions, because every query has an index.
+//! may wait in a queue. No function here loops over all sessions, because every query uses an index.
 
 mod apply;
 mod checkout;

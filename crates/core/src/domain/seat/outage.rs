@@ -2,10 +2,10 @@
 //!
 //! The leader marks its first batch after an outage. Every seat and queue entry that was alive when the outage began
 //! then gets a full lease. If another outage follows before the holder is heard from, the lease only keeps its
-//! remaining time. Otherwise, a cluster that restarts often would keep dead holders forever. Borrowed seats are not
-//! extended.
+//! remaining time. Otherwise, a cluster that restarts often would never release the seats of dead clients. Borrowed
+//! seats are not extended.
 //!
-//! There may be too many leases for one batch. Until all are extended, their expiry is judged as of the start of the
+//! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.
 
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Outstanding borrow proofs. A proof cannot be recalled, so it counts against the borrow limit until it ends, even if
-//! its seat has ended or was borrowed again for a shorter time.
+//! Outstanding borrow proofs. A proof cannot be recalled, so it counts against the borrow limit until it expires, even
+//! if its seat has ended or was borrowed again for a shorter time.
 
 use std::sync::Arc;
 

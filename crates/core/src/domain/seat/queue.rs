@@ -1,7 +1,7 @@
-//! The queue of a seat type: the order of service, and estimates of the wait.
+//! The queue for a seat type: the order in which clients are served, and estimated wait times.
 //!
-//! A seat that becomes free is granted by a record of its own in the same entry of the log, so that no other node or
-//! client can take it first.
+//! A seat that becomes free is granted by a separate record in the same log entry, so that no other node or client can
+//! take it first.
 
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;

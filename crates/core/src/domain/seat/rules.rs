@@ -1,5 +1,5 @@
-//! Rules of a seat type: access lists, limits, leases and reservations. Changes take effect at once, but nobody loses a
-//! seat that they hold.
+//! The rules for a seat type: access lists, limits, leases and reservations. Changes take effect at once, but nobody
+//! loses a seat that they hold.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Seat types: the sums of all installed licenses of every format, recomputed whenever one of them changes.
+//! Seat types, which total the seats in all installed licenses of any format. They are recomputed whenever a license
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! A cache of where slaves were last found. It reads one cache line instead of searching a tree of a million slaves.
+//! A cache of where slaves were last found. A lookup reads one cache line instead of searching a tree of a million
+//! slaves.
 //!
 //! An entry may be wrong, so the caller checks the slave that it finds.
 

@@ -38,7 +38,7 @@ pub const MAX_OPEN_EPOCHS: usize = 4;
 pub const MAX_CLOSED_EPOCHS: usize = 64;
 /// Time for which a `report_id` is remembered.
 pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
-/// Maximum number of report ids in the whole cluster before rules 8.
+/// Maximum number of report ids in the whole cluster before rules version 8.
 pub const MAX_REPORT_IDS_BEFORE_RULES_8: usize = 1_000_000;
 
 /// An amount of data that a slave indexed. Only `bytes` is required, and an empty name means that none was given.
@@ -123,7 +123,7 @@ pub enum ReportRefusal {
 /// The status of one report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportStatus {
-    /// Counted, on the open day.
+    /// Counted, on the current day.
     Accepted,
     /// Counted before; nothing changed.
     Duplicate,
@@ -224,8 +224,8 @@ pub(super) fn edited(state: &mut State, id: &SlaveId, label: &Name) {
     Arc::make_mut(slave).label = label.clone();
 }
 
-/// Forgets a slave. Refused if it has used something on the open day, because a pool's bytes are the sum of its slaves'
-/// bytes.
+/// Forgets a slave. Refused if it has used something on the current day, because a pool's bytes are the sum of its
+/// slaves' bytes.
 pub(super) fn forget(state: &State, id: &Name) -> Result<Vec<Event>, Refusal> {
     let slave = known(state, id)?;
     if slave.used.on(state.calendar.today) > 0 {

@@ -1,5 +1,5 @@
-//! Pending counts: the sequences that earlier reports of the same intent have counted. The state changes only after all
-//! reports of the intent are processed.
+//! Tracks the sequence numbers that were counted earlier in the same intent. This is necessary because the state
+//! changes only after all of the intent's reports have been processed.
 
 use std::collections::BTreeMap;
 

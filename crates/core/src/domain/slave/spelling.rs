@@ -1,5 +1,5 @@
-//! GUIDs with different spellings: in upper case, without hyphens, or in braces. Since rules 6, all spellings refer to
-//! one slave, which keeps the spelling that was seen first.
+//! GUIDs with different spellings: in upper case, without hyphens, or in braces. Since rules version 6, all spellings
+//! refer to one slave, which keeps the spelling that was seen first.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! The table of all slaves: an index by GUID, and a separate array with the slaves.
 //!
-//! Every report changes a slave. The slave and the nodes on the path to it are copied then, because a frozen view keeps
-//! the old ones. The index changes only when a slave is added or removed. The array has narrow nodes, so that a copy
-//! changes tens of reference counts instead of hundreds, however many slaves there are.
+//! Every report changes a slave. This copies the slave and the tree nodes on the path to it, because a frozen view
+//! still refers to the old ones. The index changes only when a slave is added or removed. The array has narrow nodes,
+//! so that a copy changes tens of reference counts instead of hundreds, however many slaves there are.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -18,13 +18,13 @@ use crate::domain::time::{Day, Moment};
 /// The effects of a counted report outside the slave itself.
 #[derive(Default)]
 struct SlaveChange {
-    /// Pools that the slave used on an earlier day and that its bytes are no longer in.
+    /// Pools that the slave used on an earlier day, and that it is no longer listed under.
     left_pools: Vec<Option<PoolUid>>,
     /// True if these are the slave's first bytes in this pool today.
     is_new_in_pool: bool,
-    /// The number of the slave's placement history before the report; `None` for a new slave.
+    /// The id of the slave's placement history before the report, or `None` for a new slave.
     placement: Option<u64>,
-    /// True if the slave is in another pool than before, or for the first time in any.
+    /// True if the slave changed pools or was placed in a pool for the first time.
     changed_pool: bool,
     /// True if these are the slave's first bytes today.
     is_first_today: bool,
@@ -37,7 +37,8 @@ pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedRepo
     usage.flush(state);
 }
 
-/// Applies the result of one report, except for the sums that `usage` collects. Costs O(log n) for n slaves.
+/// Applies the result of one report, except for the totals that are accumulated in `usage`. Takes O(log n) time for n
+/// slaves.
 fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &mut PoolUsage<'a>) {
     let report = &counted.report;
     let (day, open) = match counted.status {
@@ -97,7 +98,7 @@ impl Slave {
         self.epochs.last().is_some_and(|latest| latest.is(epoch))
     }
 
-    /// Adds a counted report to the slave. `open` is true if `day` is the open day.
+    /// Adds a counted report to the slave. `open` is true if `day` is the current day.
     fn add_report(
         &mut self,
         counted: &CountedReport<'_>,
@@ -129,7 +130,7 @@ impl Slave {
         change
     }
 
-    /// Counts a report of the open day; forgets the pools of an earlier one.
+    /// Counts a report for the current day, and clears the slave's pools from any earlier day.
     fn add_usage(&mut self, counted: &CountedReport<'_>, today: Day, change: &mut SlaveChange) {
         if self.used.day != today {
             let before = std::mem::take(&mut self.by_pool);
@@ -149,11 +150,11 @@ impl Slave {
     }
 }
 
-/// Labels a slave that is known only by a UUID with its host, if the report has exactly one.
+/// If a slave is known only by a UUID and its report names exactly one host, uses that host as the slave's label.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // A squashed report loses its hosts here, but not in the record that a replay reads. It is skipped so that both
-    // agree.
+    // The hosts of a squashed report are not stored in the record, so a replay would not see them. Skip such reports
+    // here to get the same result.
     let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
     let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
         return;
@@ -204,7 +205,8 @@ fn touch(state: &mut State, counted: &CountedReport<'_>) {
 fn remember_id(state: &mut State, report: &ReportRef<'_>) {
     state.report_ids.forget_stale(state.now, 2);
     let id = id_hash(report.slave, &report.report_id);
-    // The id is remembered for an hour after the later of its arrival and its own time, which may be an hour ahead.
+    // Remember the id for an hour after the report's arrival or its timestamp, whichever is later. The timestamp may be
+    // up to an hour in the future.
     state.report_ids.insert(id, state.now.plus_ms(REPORT_ID_MEMORY_MS));
     debug_assert!(state.report_ids.is_consistent(), "each report id has one time");
 }

@@ -26,20 +26,20 @@ pub const UNIFORM_FORMAT: u8 = 3;
 
 /// Flags for the optional parts of a report. The slave and the rows are always present.
 const SEQUENCE: u8 = 1;
-/// An epoch, a report id or a requested pool.
+/// Set if the report has an epoch, a report id or a requested pool.
 const NAMES: u8 = 1 << 1;
 const TIME: u8 = 1 << 2;
 const LEVELS: u8 = 1 << 3;
-/// Exactly one row, as in nearly every report: the number of rows is not written.
+/// Set if the report has exactly one row, as nearly all do. The row count is then omitted.
 const LONE_ROW: u8 = 1 << 4;
-/// The report was counted on the open day. Any other status is written in full.
+/// Set if the report was counted on the current day. Any other status is written in full.
 const ACCEPTED: u8 = 1 << 5;
 const POOL: u8 = 1 << 6;
 const DISALLOWED: u8 = 1 << 7;
 
-/// Usual size of a report in bytes, to allocate memory once.
+/// Typical size of a report in bytes, used to preallocate memory.
 const REPORT_BYTES: usize = 80;
-/// Approximate number of names per report, which gives the size of the dictionary's table.
+/// Approximate number of names per report, used to size the dictionary's lookup table.
 const NAMES_PER_REPORT: usize = 2;
 
 fn has(flags: u8, flag: u8) -> bool {
@@ -156,7 +156,7 @@ impl<'a> CountedReport<'a> {
     }
 }
 
-/// Encoded reports, and their number.
+/// Encoded reports and their count.
 #[derive(Clone, Default, PartialEq, Eq)]
 struct EncodedReports {
     count: usize,
@@ -181,7 +181,7 @@ impl EncodedReports {
         from.rest().is_empty().then_some(reports)
     }
 
-    /// Reads what `put` has written.
+    /// Reads the output of `put`.
     fn take(bytes: &[u8]) -> Result<EncodedReports, Malformed> {
         let mut from = Reader::new(bytes);
         let reports = from.number().and_then(|reports| usize::try_from(reports).ok());
@@ -189,8 +189,8 @@ impl EncodedReports {
     }
 }
 
-/// The panic message for a batch that cannot be decoded. It would be stored in the journal, so it must be the same in
-/// all versions.
+/// The panic message for a batch that cannot be decoded. A panic message is stored in the journal, so this text must be
+/// the same in all versions.
 const DECODABLE: &str = "it was written line by line";
 
 fn malformed() -> Malformed {
@@ -238,7 +238,7 @@ impl ReportBatch {
         (self.len() == 1 && from.byte().is_some()).then(|| from.text())?
     }
 
-    /// Decodes the reports, leaving their results at the default.
+    /// Decodes the reports, leaving their results at the default values.
     ///
     /// # Panics
     /// Panics if the batch is malformed, which cannot happen for a batch that this module encoded.
@@ -252,7 +252,7 @@ impl ReportBatch {
         self.0.put(to);
     }
 
-    /// Reads what `put` has written.
+    /// Reads the output of `put`.
     pub(in crate::domain) fn take(bytes: &[u8]) -> Result<ReportBatch, Malformed> {
         EncodedReports::take(bytes).map(ReportBatch)
     }
@@ -274,7 +274,7 @@ impl fmt::Debug for ReportBatch {
     }
 }
 
-/// The error for serde: an intent with reports has its own format, [`BATCH_FORMAT`].
+/// The error returned to serde. An intent with reports uses its own format, [`BATCH_FORMAT`].
 const NOT_BY_SERDE: &str = "a batch of reports has its own format, and cannot be written by serde";
 
 impl Serialize for ReportBatch {
@@ -289,7 +289,7 @@ impl<'de> Deserialize<'de> for ReportBatch {
     }
 }
 
-/// The result of a batch whose reports were all counted unchanged, on the open day and in this pool.
+/// The result of a batch whose reports were all counted unchanged, on the current day and in this pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Uniform {
     pool: Option<PoolUid>,
@@ -300,7 +300,7 @@ struct Uniform {
 impl Uniform {
     fn from_reports(reports: &[CountedReport<'_>]) -> Option<Uniform> {
         let first = reports.first()?;
-        // Several rows may have been squashed. A single one never is.
+        // A report with several rows may have been squashed, but a report with a single row never is.
         let is_uniform = |counted: &CountedReport<'_>| {
             counted.status == ReportStatus::Accepted
                 && counted.pool == first.pool
@@ -310,7 +310,7 @@ impl Uniform {
         reports.iter().all(is_uniform).then(|| Uniform { pool: first.pool, stack: first.stack.clone() })
     }
 
-    /// Reads a report as it was sent, and sets the result that all reports have.
+    /// Reads a report as it was sent, and gives it the result that all reports in the batch share.
     fn read<'a>(&self, counted: &mut CountedReport<'a>, from: &mut Reader<'a>) -> Option<()> {
         counted.report.read(from)?;
         counted.report.time = None;
@@ -325,7 +325,7 @@ impl Uniform {
         to.bytes(self.stack.as_bytes());
     }
 
-    /// Reads what `put` has written. Returns the bytes that follow.
+    /// Reads the output of `put`, and also returns the remaining bytes.
     fn take(bytes: &[u8]) -> Option<(Uniform, &[u8])> {
         let mut from = Reader::new(bytes);
         let pool = from.number()?.checked_sub(1).map(PoolUid::try_from).transpose().ok()?;
@@ -381,7 +381,7 @@ impl CountedBatch {
         self.written.put(to);
     }
 
-    /// Reads what `put` has written after the header of a record of this format.
+    /// Reads the output of `put`, which follows the header in a record of the given format.
     pub(in crate::domain) fn take(format: u8, bytes: &[u8]) -> Result<CountedBatch, Malformed> {
         let (uniform, rest) = if format == UNIFORM_FORMAT {
             Uniform::take(bytes).map(|(uniform, rest)| (Some(uniform), rest)).ok_or_else(malformed)?
@@ -389,7 +389,7 @@ impl CountedBatch {
             (None, bytes)
         };
         let batch = CountedBatch { written: EncodedReports::take(rest)?, uniform, slots: Vec::new() };
-        // No intent has more reports. Without this check, a damaged count could allocate too much memory.
+        // No valid intent exceeds this limit. Without the check, a corrupt count could cause a huge allocation.
         let reads = batch.written.count <= MAX_REPORTS_PER_INTENT && batch.read().is_some();
         if reads { Ok(batch) } else { Err(malformed()) }
     }

@@ -1,4 +1,4 @@
-//! License days: the usage of the open day, and the totals that are recorded when it closes.
+//! License days: the usage of the current day, and the totals that are recorded when it closes.
 //!
 //! Closing a day is O(pools), regardless of the number of slaves, because each counter stores its day and reads as 0 on
 //! any other.
@@ -27,19 +27,20 @@ pub struct Usage {
     pub today: DayTotals,
     /// Closed days within the retention period.
     pub days: Map<Day, DayTotals>,
-    /// The quotas of the days that accept late reports, if they were closed under rules 7 or later.
+    /// The quotas for the days that still accept late reports. Only days closed under rules version 7 or later are
+    /// included.
     #[serde(skip)]
     pub late_quotas: Map<Day, Arc<DayQuotas>>,
 }
 
-/// Returns the first day that is kept, or that still accepts late reports.
+/// Returns the earliest day that is retained or still accepts late reports.
 #[must_use]
 pub fn first_kept(state: &State) -> Day {
     let oldest = state.calendar.oldest();
     state.usage.days.get_min().map_or(oldest, |(day, _)| oldest.min(*day))
 }
 
-/// Returns the usage of the open day so far, including existing pools and stacks.
+/// Returns the usage of the current day so far, including existing pools and stacks.
 #[must_use]
 pub fn totals(state: &State) -> DayTotals {
     let today = state.calendar.today;
@@ -61,11 +62,11 @@ pub fn totals(state: &State) -> DayTotals {
     totals
 }
 
-/// Closes the open day.
+/// Closes the current day.
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     let mut at_end = state.clone();
     if state.rules.covers_last_day() && calendar.today > state.calendar.today {
-        // More licenses may have started during an outage than one batch records.
+        // During an outage, more licenses may have started than one batch can record.
         at_end.now = state.calendar.ends;
         stack::refresh_quotas(&mut at_end);
     }
@@ -86,8 +87,8 @@ pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Eve
     days.map(final_totals_event).collect()
 }
 
-/// Returns the final totals of all kept days that no longer accept late reports. The first rules did not record these,
-/// so late reports would be lost when the usage records are dropped.
+/// Returns the final totals for all retained days that no longer accept late reports. Early rules versions did not
+/// record these totals, so late reports would be lost when the usage records are dropped.
 pub(in crate::domain) fn backfill_final_totals(state: &State) -> impl Iterator<Item = Event> {
     state.usage.days.range(..state.calendar.oldest()).map(final_totals_event)
 }
@@ -133,7 +134,7 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     }
 }
 
-/// Drops warnings that are outside every window, and deleted pools that no warning or kept day refers to.
+/// Drops warnings that are outside every warning window, and deleted pools that no warning or retained day refers to.
 fn forget_before(state: &mut State, horizon: Day) {
     let stale = |over: &[Day]| over.first().is_some_and(|day| *day < horizon);
     let is_needed = |uid: &PoolUid| state.pools.names.contains_key(uid) || state.pools.deleted_on.contains_key(uid);
@@ -179,8 +180,8 @@ fn insert_sorted(days: &mut Vec<Day>, day: Day) {
     }
 }
 
-/// The sum of consecutive reports of the open day for one pool, so that the pool and its stack are updated only once
-/// for all of them.
+/// Accumulates consecutive reports for the same pool on the current day, so that the pool and its stack are updated
+/// only once.
 #[derive(Default)]
 pub(in crate::domain) struct PoolUsage<'a> {
     pool: Option<PoolUid>,
@@ -203,7 +204,7 @@ impl<'a> PoolUsage<'a> {
         };
     }
 
-    /// Adds the sum to the day, the pool and the stack, and starts again at 0.
+    /// Adds the sum to the day, the pool and the stack, and resets it to 0.
     pub(in crate::domain) fn flush(&mut self, state: &mut State) {
         let PoolUsage { pool, stack, bytes, reports } = std::mem::take(self);
         let today = state.calendar.today;

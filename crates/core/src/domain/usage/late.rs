@@ -1,4 +1,4 @@
-//! Late reports, which count on their closed day and against the quotas of that day.
+//! Late reports, which are counted against the quotas of the closed day that they belong to.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 
-/// The quotas of a closed day in bytes, also of the stacks and pools that used nothing.
+/// The quotas for a closed day in bytes, including those of unused stacks and pools.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayQuotas {
     stacks: BTreeMap<Name, u64>,
     pools: BTreeMap<PoolUid, u64>,
 }
 
-/// Stores the quotas of the days that accept late reports under the `next` calendar. Days that an outage skipped are
-/// given the licenses and pools of the open day.
+/// Stores the quotas of the days that accept late reports under the `next` calendar. Days that were skipped during an
+/// outage use the licenses and pools of the current day.
 pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
     let sized = pool::sized_sums(state);
     let mut kept = Map::new();
@@ -39,8 +39,8 @@ pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
     state.usage.late_quotas = kept;
 }
 
-/// Returns the pool with this number if it accepts late reports for `day`. A deleted pool does only if it had a quota
-/// on that day.
+/// Returns the pool with this number if it accepts late reports for `day`. A deleted pool accepts them only if it had a
+/// quota on that day.
 pub(super) fn pool_on(state: &State, uid: PoolUid, day: Day) -> Option<&PoolHistory> {
     let takes_reports = !state.rules.keeps_late_quotas()
         || state.pools.names.contains_key(&uid)
@@ -78,7 +78,7 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
 }
 
 /// Returns the quotas of a pool and its stack on a closed day. A pool that was created later gets its share of that
-/// day's stack. A day that predates the cluster or rules 7 uses today's quotas.
+/// day's stack. A day that predates the cluster or rules version 7 uses today's quotas.
 fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
     let kept = state.usage.late_quotas.get(&day);
     let stack_quota = match kept {
@@ -87,7 +87,7 @@ fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
     };
     let pool_quota = kept.and_then(|quotas| quotas.pools.get(&uid).copied()).or_else(|| {
         let pool = state.pools.by_name.get(state.pools.names.get(&uid)?)?;
-        // Only a `MAX` pool needs the sums, which visit all pools.
+        // Only a `MAX` pool needs these sums, and computing them scans all pools.
         let sized = if pool.quota == Quota::Max { pool::sized_sums(state) } else { Map::new() };
         Some(pool.share_of(stack_quota, &sized))
     });

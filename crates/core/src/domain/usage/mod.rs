@@ -2,12 +2,12 @@
 //!
 //! A report is counted in two steps:
 //!
-//! 1. `count_reports` in this file decides. For each report, `BatchCounter::count_report` checks its form (`shape`),
-//!    whether it was counted before (`sequence`, or its id), its day and the account's limits; then it chooses the
-//!    pool (`placement`) and sets the [`ReportStatus`]. It does not change the state.
+//! 1. `count_reports` in this file decides the result. For each report, `BatchCounter::count_report` checks its form
+//!    (`shape`), whether it was counted before (`sequence`, or its id), its day and the account's limits; then it
+//!    chooses the pool (`placement`) and sets the [`ReportStatus`]. It does not change the state.
 //! 2. `apply::apply_reports` adds the result to the state: to the slave, the pool, the stack and the day ([`day`]).
 //!
-//! [`report`] has the types of a single report, [`batch`] their encoding in the log and the journal.
+//! [`report`] defines the types for a single report, and [`batch`] defines their encoding in the log and the journal.
 
 pub(super) mod apply;
 pub mod batch;
@@ -50,11 +50,11 @@ use super::time::{Day, Moment};
 /// counted.
 struct BatchCounter<'s, 'a> {
     state: &'s State,
-    /// The pool for slaves that no pool lists and that request none, which is nearly all of them.
+    /// The pool for slaves that are not listed in any pool and do not request one. This applies to nearly all slaves.
     default_pool: Option<CountingPool<'s>>,
     /// The only slave that the actor may report for. `None` means any.
     own_slave: Option<SlaveId>,
-    /// The actor's limits; `None` before rules 8.
+    /// The actor's limits; `None` before rules version 8.
     admission: Option<Admission<'s, 'a>>,
     pending: PendingCounts<'a>,
     /// True if the intent has several reports. A single report needs no tracking.
@@ -84,8 +84,7 @@ impl<'a> CountingPool<'a> {
     }
 }
 
-/// Removes host and source from reports that have more distinct rows than the threshold. Doing it again changes
-/// nothing.
+/// Removes host and source from reports that have more distinct rows than the threshold. This operation is idempotent.
 pub fn squash(reports: &mut [CountedReport<'_>], threshold: u32) {
     reports.iter_mut().for_each(|counted| shape::squash(&mut counted.report.rows, threshold));
 }
@@ -101,8 +100,8 @@ pub(super) fn count_reports<'a>(
     }
     let mut counted = reports.reports();
     let closed = count_all(state, actor, &mut counted);
-    // Unknown slaves may be known under another spelling. That is rare, so it is checked afterwards and the batch is
-    // then counted again.
+    // A slave that was not found may exist under another spelling. This is rare, so check for it afterwards and count
+    // the batch again if necessary.
     if let Some(reports) = respelled(state, reports, &counted) {
         let mut counted = reports.reports();
         let closed = count_all(state, actor, &mut counted);
@@ -115,7 +114,7 @@ pub(super) fn count_reports<'a>(
     Ok(events(&counted, closed).into())
 }
 
-/// Returns an event for each report, followed by those of the gaps and epochs that close because of it.
+/// Returns an event for each report, each followed by events for any gaps and epochs that the report caused to close.
 fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Event> {
     let mut closed = closed.into_iter().peekable();
     let mut events = Vec::with_capacity(counted.len());
@@ -189,7 +188,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         closed
     }
 
-    /// Returns the day that a report counts on and its bytes, or `None` if it was counted before.
+    /// Returns the day that a report is counted on and its size in bytes, or `None` if it has already been counted.
     fn day_and_bytes(
         &mut self,
         found: SlaveLookup<'_>,
@@ -216,13 +215,13 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         Ok(Some((day, bytes)))
     }
 
-    /// Returns true if two GUIDs mean one slave by the rules in force.
+    /// Returns true if two GUIDs refer to the same slave under the current rules version.
     fn is_same(&self, one: &str, other: &str) -> bool {
         self.state.rules.normalizes_guids() && is_same(one, other)
     }
 
-    /// Returns the total bytes of a day, including this intent's so far. Every other sum is part of this one, so it is
-    /// the only one that needs an overflow check.
+    /// Returns the total bytes for a day, including those counted so far in this intent. This total includes every
+    /// other sum, so it is the only one that needs an overflow check.
     fn bytes_on(&self, day: Day) -> u64 {
         let stored = || {
             let today = day == self.state.calendar.today;
@@ -245,8 +244,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
                 if known.is_latest(&report.epoch) && sequence <= *highest =>
             {
                 let stored = sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence);
-                // A sequence above the state's highest was counted earlier in this intent. A lower one may fill an old
-                // gap.
+                // A sequence number above the highest one in the state was counted earlier in this intent. A lower
+                // number may fill an old gap.
                 let since = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
                 if since { SequenceStatus::Counted } else { stored }
             }
@@ -262,8 +261,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         }
     }
 
-    /// Returns true if a report without a sequence was counted before. Its id is remembered for an hour, so its own
-    /// time must lie within that hour.
+    /// Returns true if a report without a sequence number has already been counted. Report ids are remembered for an
+    /// hour, so the report's timestamp must be within that hour.
     fn is_id_known(&self, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
         if report.report_id.is_empty() {
             return Err(ReportRefusal::Unidentified);
@@ -286,7 +285,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         Ok(false)
     }
 
-    /// Chooses the pool of a report that counts, and remembers its bytes.
+    /// Chooses the pool for an accepted report, and adds its bytes to the running total.
     fn pool_for(&mut self, report: &ReportRef<'_>, day: Day, bytes: u64) -> Option<CountingPool<'s>> {
         let state = self.state;
         if self.many {
@@ -307,7 +306,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         }
     }
 
-    /// Returns true if no pool names the slave, and it requests none.
+    /// Returns true if the slave is not listed in any pool and does not request one.
     fn uses_default_pool(&self, report: &ReportRef<'_>) -> bool {
         report.pool.is_empty() && !self.state.pools.by_slave.contains_key(report.slave)
     }
@@ -330,8 +329,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             }
             && highest.checked_add(1) == Some(sequence)
         {
-            // The usual report is the next one of the latest epoch. It adds neither a gap nor an epoch, so nothing has
-            // to close.
+            // A report is usually the next one in the latest epoch. It then adds neither a gap nor an epoch, so nothing
+            // needs to be closed.
             if self.many {
                 self.pending.put(slave, found.slot, PendingCount::UpTo(sequence));
             }
@@ -376,7 +375,7 @@ fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64
     events
 }
 
-/// Returns the hash by which a report without a sequence is remembered.
+/// Returns the hash that identifies a report without a sequence number.
 pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
     let hash = sha256(&[&(slave.len() as u64).to_be_bytes(), slave.as_bytes(), id.as_bytes()]);
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
@@ -395,7 +394,8 @@ pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     sums
 }
 
-/// Returns all shards among these [`levels`]. If no slave reports `shards`, it is the sum of RAM and flash shards.
+/// Returns the total number of shards in these [`levels`]. If no slave reports `shards`, this is the sum of the RAM and
+/// flash shards.
 #[must_use]
 pub fn shards(levels: &BTreeMap<&str, u64>) -> u64 {
     let level = |name| levels.get(name).copied();
@@ -407,9 +407,9 @@ fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = 
     slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
 }
 
-/// Returns true if a slave has not reported for longer than settings allow.
+/// Returns true if a slave has not reported for longer than the settings allow.
 #[must_use]
 pub fn is_silent(state: &State, slave: &Slave) -> bool {
-    // A last report in the future predates a correction of cluster time.
+    // If the last report appears to be in the future, it was received before cluster time was corrected.
     slave.last_report > state.now || slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now
 }

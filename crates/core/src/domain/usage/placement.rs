@@ -1,4 +1,4 @@
-//! The placement of slaves in pools, and its history, from which warnings are computed.
+//! Assigns slaves to pools and keeps a history of the assignments, which is used to compute warnings.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,16 +13,17 @@ use crate::domain::time::{Day, WrongDays};
 /// The current and past pools of all slaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placements {
-    /// The slaves of each pool (`None`: no pool) on the slave's last day of use. May still hold entries of earlier
-    /// days.
+    /// The slaves that used each pool on their most recent day of usage, where `None` means no pool. Entries from
+    /// earlier days may remain.
     pub pool_users: Set<(Option<PoolUid>, SlaveKey)>,
-    /// Slaves whose last report was counted in no pool.
+    /// Slaves whose last report was not counted in any pool.
     pub orphans: Set<SlaveId>,
-    /// Histories of pools.
+    /// The slaves' placement histories.
     pub histories: Histories,
 }
 
-/// Histories of pools by number. Slaves with the same history share it. A checkpoint holds the fields in this order.
+/// Placement histories by number. Slaves with identical histories share one entry. Checkpoints depend on the order of
+/// the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histories {
     by_number: Map<u64, Placement>,
@@ -30,11 +31,12 @@ pub struct Histories {
     next: u64,
 }
 
-/// Maximum number of steps in a history. A slave that moves more often loses the oldest.
+/// Maximum number of steps in a history. If a slave moves more often, the oldest steps are dropped.
 const MAX_STEPS: usize = 64;
 
-/// Returns the pool that a slave is in: a pool that names it, else the pool that it requests if that is for all
-/// slaves, else the pool for all slaves. If several match, the one with the lowest stack id.
+/// Returns the pool that a slave belongs to. A pool that lists the slave takes precedence, followed by the requested
+/// pool if it is a catch-all pool, and then by any catch-all pool. If several pools match, the one with the lowest
+/// stack id wins.
 #[must_use]
 pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
     let in_group = |pool: &&Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
@@ -55,7 +57,7 @@ pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a
         .or_else(|| pool_for_all(state))
 }
 
-/// Returns the pool of slaves that no pool names and that request none.
+/// Returns the pool for slaves that are not listed in any pool and do not request one.
 #[must_use]
 pub fn pool_for_all(state: &State) -> Option<&Pool> {
     state.licensing.active_stacks.iter().find_map(|stack| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
@@ -68,14 +70,14 @@ impl Placement {
         self.steps.iter().rev().find(|(from, _)| *from <= day).map(|(_, pool)| *pool)
     }
 
-    /// Returns the last pool of the history.
+    /// Returns the most recent pool in the history.
     #[must_use]
     pub fn last(&self) -> Option<PoolUid> {
         self.steps.last().and_then(|(_, pool)| *pool)
     }
 }
 
-/// Returns the steps after a slave was in `pool` on `day`, or `None` if nothing changes.
+/// Returns the steps that result from placing a slave in `pool` on `day`, or `None` if nothing changes.
 fn steps_after(
     before: &[(Day, Option<PoolUid>)],
     day: Day,
@@ -112,8 +114,7 @@ impl Histories {
         self.by_number.get(&number)
     }
 
-    /// Moves a slave from its history to the one that continues it with `pool` on `day`. Returns the number of that
-    /// history.
+    /// Extends a slave's history with `pool` on `day`, and returns the number of the resulting history.
     pub(in crate::domain) fn continue_with(&mut self, number: Option<u64>, day: Day, pool: Option<PoolUid>) -> u64 {
         let before = number.and_then(|number| self.get(number)).map_or(&[][..], |placement| &placement.steps);
         let Some(steps) = steps_after(before, day, pool) else {
@@ -136,7 +137,7 @@ impl Histories {
         fresh
     }
 
-    /// Removes a slave from this history. The history is deleted with its last slave.
+    /// Removes a slave from this history, and deletes the history if no other slave shares it.
     pub(in crate::domain) fn release(&mut self, number: u64) {
         let Some(placement) = self.by_number.get_mut(&number) else { return };
         placement.slaves -= 1;
@@ -148,7 +149,7 @@ impl Histories {
         }
     }
 
-    /// Corrects the dates of steps. If two histories become equal, new slaves join the first.
+    /// Corrects the dates in all histories. If two histories become equal, new slaves use the first one.
     pub(in crate::domain) fn redate(&mut self, wrong: WrongDays) {
         let is_wrong = |placement: &Placement| placement.steps.iter().any(|(day, _)| *day >= wrong.from);
         let numbers: Vec<u64> =
@@ -165,7 +166,7 @@ impl Histories {
         }
     }
 
-    /// Returns true if the index has an entry for each history, or fewer if some are alike.
+    /// Returns true if the index has at most one entry per history. Identical histories share an entry.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.numbers.len() <= self.by_number.len()

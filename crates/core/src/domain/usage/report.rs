@@ -14,7 +14,7 @@ use crate::domain::slave::table::Slot;
 use crate::domain::slave::{Level, Report, ReportStatus, Row};
 use crate::domain::time::Moment;
 
-/// A [`Row`] with borrowed texts, which are empty if not given.
+/// A [`Row`] with borrowed strings. Missing values are empty strings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowRef<'a> {
     pub bytes: u64,
@@ -27,9 +27,9 @@ pub struct RowRef<'a> {
 /// The rows of a report. Nearly every report has exactly one, which is stored inline.
 #[derive(Debug, Clone)]
 pub enum RowRefs<'a> {
-    /// Exactly one.
+    /// Exactly one row.
     One(RowRef<'a>),
-    /// None or several.
+    /// No rows, or more than one.
     Many(Vec<RowRef<'a>>),
 }
 
@@ -68,7 +68,7 @@ impl<'a> FromIterator<RowRef<'a>> for RowRefs<'a> {
     }
 }
 
-/// A [`Report`] with borrowed texts, which are empty if not given.
+/// A [`Report`] with borrowed strings. Missing values are empty strings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReportRef<'a> {
     pub slave: &'a str,
@@ -76,7 +76,7 @@ pub struct ReportRef<'a> {
     pub sequence: Option<u64>,
     /// The slave's epoch.
     pub epoch: CodedText<'a>,
-    /// The slave's own name for the report.
+    /// The id that the slave gave the report.
     pub report_id: CodedText<'a>,
     /// The pool that the slave requests.
     pub pool: CodedText<'a>,
@@ -97,7 +97,7 @@ pub struct CountedReport<'a> {
     pub pool: Option<PoolUid>,
     /// The stack of that pool.
     pub stack: Name,
-    /// Bytes counted; the sum of the rows.
+    /// The number of bytes counted, which is the sum of the rows.
     pub bytes: u64,
     /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
@@ -119,7 +119,7 @@ impl Default for CountedReport<'_> {
     }
 }
 
-/// The reports of an intent or a record: often there is only one.
+/// The reports in an intent or a record. There is often only one, which is stored inline.
 pub type CountedReports<'a> = SmallVec<[CountedReport<'a>; 1]>;
 
 impl<'a> From<&'a Row> for RowRef<'a> {

@@ -1,4 +1,4 @@
-//! The table of recent report ids, which detects retries of reports that have no sequence.
+//! The table of recent report ids, which detects retries of reports that have no sequence number.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +6,8 @@ use crate::domain::name::{Map, Set};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::time::Moment;
 
-/// 64-bit hashes of (slave, report id), and the moment from which each is remembered for [`REPORT_ID_MEMORY_MS`]. A
-/// checkpoint holds the fields in this order.
+/// The 64-bit hashes of (slave, report id) pairs. Each has a timestamp, and expires [`REPORT_ID_MEMORY_MS`] after it.
+/// Checkpoints depend on the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportIds {
     by_id: Map<u64, Moment>,
@@ -25,7 +25,7 @@ impl ReportIds {
         self.by_id.get(&id).is_some_and(|at| is_alive(*at, now))
     }
 
-    /// Returns true if the oldest id is too old at `now`, so that there is room for another one.
+    /// Returns true if the oldest id has expired at `now`, which makes room for another one.
     pub(in crate::domain) fn has_stale(&self, now: Moment) -> bool {
         self.by_time.get_min().is_some_and(|(at, _)| !is_alive(*at, now))
     }
@@ -36,7 +36,7 @@ impl ReportIds {
         &self.by_time
     }
 
-    /// Remembers an id, or remembers it for longer.
+    /// Remembers an id, or extends its lifetime if it is already known.
     pub fn insert(&mut self, id: u64, at: Moment) {
         if let Some(before) = self.by_id.insert(id, at) {
             self.by_time.remove(&(before, id));
@@ -53,7 +53,7 @@ impl ReportIds {
         }
     }
 
-    /// Adjusts the times of ids later than `after`. This takes about a second for a million ids.
+    /// Adjusts all timestamps that are later than `after`. This takes about a second for a million ids.
     pub(in crate::domain) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
         let wrong: Vec<(Moment, u64)> = self.by_time.iter().rev().take_while(|(at, _)| *at > after).copied().collect();
         wrong.into_iter().for_each(|(at, id)| self.insert(id, date(at)));

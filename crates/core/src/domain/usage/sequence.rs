@@ -1,4 +1,5 @@
-//! Tracks which sequences of a slave's epoch were counted, as the highest sequence and the few gaps below it.
+//! Tracks which sequence numbers in a slave's epoch have been counted, by storing the highest one and the gaps below
+//! it.
 
 use crate::codec::intern::interned;
 use crate::domain::name::{Name, sha256};
@@ -7,7 +8,7 @@ use crate::domain::slave::{
 };
 use crate::domain::time::Moment;
 
-/// Whether a sequence was counted.
+/// Whether a sequence number has been counted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SequenceStatus {
     /// Not counted yet.
@@ -21,26 +22,27 @@ pub enum SequenceStatus {
 /// A gap or an epoch that must be closed to stay within the limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Surplus {
-    /// The oldest range of missing sequences.
+    /// The oldest range of missing sequence numbers.
     Gap(Range),
     /// The least recently used epoch.
     Epoch(Name),
 }
 
-/// Returns the hash by which a closed epoch is remembered.
+/// Returns the hash that identifies a closed epoch.
 pub(in crate::domain) fn epoch_hash(epoch: &str) -> u64 {
     let hash = sha256(&[epoch.as_bytes()]);
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
 }
 
 impl Epoch {
-    /// Returns true if the epoch has this name. Most slaves give no name, and empty strings need no comparison.
+    /// Returns true if the epoch has this name. Most slaves do not name their epochs, so empty strings skip the
+    /// comparison.
     pub(in crate::domain) fn is(&self, name: &str) -> bool {
         self.name.len() == name.len() && (name.is_empty() || *self.name == *name)
     }
 }
 
-/// Returns true if a sequence was counted already.
+/// Returns whether a sequence number is new, already counted or refused.
 pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> SequenceStatus {
     let Some(epoch) = epochs.iter().find(|epoch| epoch.is(name)) else {
         let gone = !closed.is_empty() && closed.contains(&epoch_hash(name));
@@ -56,7 +58,7 @@ pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> Se
     }
 }
 
-/// Marks a sequence as counted.
+/// Marks a sequence number as counted.
 pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment) {
     let Some(index) = epochs.iter().position(|epoch| epoch.is(name)) else {
         let mut missing = Vec::new();
@@ -90,7 +92,7 @@ pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment)
     }
 }
 
-/// Removes one sequence from the missing ranges.
+/// Removes one sequence number from the missing ranges.
 fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
     let Some(index) = missing.iter().position(|range| (range.first..=range.last).contains(&sequence)) else { return };
     let range = missing[index];
@@ -99,7 +101,7 @@ fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
     missing.splice(index..=index, [below, above].into_iter().flatten());
 }
 
-/// Returns the gap or epoch that must close, if there are too many.
+/// Returns the gap or epoch that must be closed, if there are too many.
 pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
     if epochs.len() > MAX_OPEN_EPOCHS {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));
@@ -109,7 +111,7 @@ pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
     latest.missing.first().filter(|_| over).map(|range| Surplus::Gap(*range))
 }
 
-/// Closes a range of missing sequences.
+/// Closes a range of missing sequence numbers.
 pub fn close_gap(epochs: &mut [Epoch], name: &str, range: Range) {
     if let Some(epoch) = epochs.iter_mut().find(|epoch| epoch.is(name)) {
         epoch.missing.retain(|missing| missing.last > range.last);

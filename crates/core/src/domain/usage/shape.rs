@@ -1,4 +1,4 @@
-//! Stateless validation and sums of a single report.
+//! Validation and totals for a single report, which do not depend on the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> 
     if report.rows.iter().any(|row| row.bytes > MAX_ROW_BYTES) { Err(ReportRefusal::Overflow) } else { Ok(()) }
 }
 
-/// Shortens the names of a malformed report, so that megabytes of them are not recorded.
+/// Truncates the names in a malformed report, so that oversized names are not written to the journal.
 pub(in crate::domain) fn shorten(report: &mut ReportRef<'_>) {
     let ReportRef { slave, epoch, report_id, pool, .. } = report;
     *slave = shortened(slave);
@@ -43,13 +43,14 @@ pub(in crate::domain) fn sum(rows: &[RowRef<'_>]) -> Option<u64> {
     rows.iter().try_fold(0_u64, |sum, row| sum.checked_add(row.bytes))
 }
 
-/// Bytes of sourcetypes that are not allowed; `None` allows all.
+/// Returns the number of bytes whose sourcetype is not allowed. If `allowed` is `None`, all sourcetypes are allowed.
 pub(in crate::domain) fn disallowed(allowed: Option<&Set<Name>>, rows: &[RowRef<'_>]) -> u64 {
     let Some(allowed) = allowed else { return 0 };
     rows.iter().filter(|row| !allowed.contains(row.sourcetype.text())).map(|row| row.bytes).sum()
 }
 
-/// Squashes rows that have more distinct tuples than the threshold: removes host and source, and adds up the rest.
+/// If there are more distinct tuples than the threshold, removes the host and source from each row and merges the rows
+/// that become equal.
 pub(in crate::domain) fn squash<'a>(rows: &mut RowRefs<'a>, threshold: u32) {
     let threshold = usize::try_from(threshold).unwrap_or(usize::MAX);
     if rows.len() <= threshold {

@@ -1,6 +1,7 @@
 //! Finds the granted seats that would have been refused with fewer seats or workers.
 //!
-//! Sessions begin and end as they really did. One that is refused holds nothing, and does not try again.
+//! Sessions begin and end as they really did. A session that would have been refused holds no seat, and is assumed not
+//! to retry.
 
 use std::collections::{BTreeMap, VecDeque};
 

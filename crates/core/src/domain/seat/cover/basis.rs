@@ -65,7 +65,7 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     }
 }
 
-/// Returns the basis of a seat that counts against all valid licenses of its type together, as before rules 8.
+/// Returns the basis of a seat that counts against all valid licenses of its type together, as before rules version 8.
 fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let seat_type = &session.seat_type;
     let tally = state.seats.tally(&session.seat_type);

@@ -1,4 +1,4 @@
-//! Holds, which track how much of each license is set aside for proofs.
+//! Holds, which track how much of each license is set aside for seat proofs.
 
 use serde::{Deserialize, Serialize};
 

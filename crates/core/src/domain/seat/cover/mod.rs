@@ -1,11 +1,11 @@
-//! The assignment of licenses to the sessions of a vendor's program, since rules 8.
+//! The assignment of licenses to the sessions of a vendor's program, since rules version 8.
 //!
-//! A proof cannot be recalled, and its verifier sees no other proof. So the cluster sets a seat and workers of
-//! particular licenses aside for each session (*holds*), for as long as any of its proofs can be valid, and a proof
-//! shows only those licenses. A license is never held beyond what it grants. Therefore the valid proofs never add up to
-//! more seats, workers, features or releases than were signed.
+//! A proof cannot be recalled, and a verifier sees only one proof at a time. For each session, the cluster therefore
+//! sets aside a seat and workers from specific licenses (*holds*) for as long as any of the session's proofs may be
+//! valid. A proof lists only those licenses. The holds on a license never exceed what it grants, so the valid proofs
+//! never add up to more seats, workers, features or releases than were signed.
 //!
-//! Covers follow from the events of seats and licenses, and have no events of their own.
+//! These assignments (*covers*) are derived from seat and license events, and have no events of their own.
 
 mod basis;
 mod holds;
@@ -153,7 +153,7 @@ pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
     }
 }
 
-/// Covers the sessions and the saved proofs that exist when rules 8 are adopted.
+/// Covers the sessions and the saved proofs that exist when rules version 8 are adopted.
 pub(in crate::domain) fn adopt(state: &mut State) {
     let now = state.now;
     let seats = Arc::clone(&state.seats);

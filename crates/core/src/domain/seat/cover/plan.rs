@@ -1,4 +1,4 @@
-//! Chooses the licenses that cover a session, now and after they expire.
+//! Chooses the licenses that cover a session, and the licenses that take over when those expire.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
