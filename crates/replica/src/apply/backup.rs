@@ -34,7 +34,7 @@ pub struct BackupFiles {
 }
 
 impl BackupFiles {
-    /// Returns the directory of the files.
+    /// Returns the directory that contains the files.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir

@@ -1,5 +1,5 @@
 //! The flusher: a thread that writes applied records to the state database many times a second, flushes it every few
-//! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed from the last flush on.
+//! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed starting at the last flush.
 
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -16,15 +16,15 @@ use crate::node::shared::Shared;
 use crate::types::Phase;
 use crate::{ignore, metrics};
 
-/// Maximum number of queued orders. A small queue is enough, because only a few tasks send them.
+/// Maximum number of queued requests to the flusher. A small queue is enough, because only a few tasks send them.
 const MAX_QUEUED_ORDERS: usize = 64;
 /// Number of distinct checkpoint offsets. This is the largest common cluster size, so each node gets its own.
 const PHASES: u64 = 5;
-/// Extra checkpoints, which speed up as-of queries, are only written while a checkpoint is at most this large.
+/// Maximum checkpoint size for which extra checkpoints are written. Extra checkpoints speed up as-of queries.
 const MAX_SMALL_STATE_BYTES: u64 = 32 << 20;
 /// Minimum log growth between extra checkpoints.
 const MIN_EXTRA_BYTES: u64 = 16 << 20;
-/// Minimum log growth between extra checkpoints as a multiple of the checkpoint's size, which keeps their cost low.
+/// Minimum log growth between extra checkpoints, as a multiple of the checkpoint size. This keeps their cost low.
 const MIN_EXTRA_RATIO: u64 = 32;
 /// Minimum time between extra checkpoints. Each one syncs the disk, which competes with the log under full load.
 const MIN_EXTRA_INTERVAL: Duration = Duration::from_secs(20);
@@ -32,14 +32,14 @@ const MIN_EXTRA_INTERVAL: Duration = Duration::from_secs(20);
 /// Settings for writing, flushing and checkpointing, and for the retention of the log and the journal.
 #[derive(Debug, Clone, Copy)]
 pub struct FlushPolicy {
-    /// The interval between two writes of the journal's tail. It is short so that the memory of written records is
-    /// reused while it is in the CPU's caches, and before the allocator returns it to the system.
+    /// The interval between writes of the journal's tail. A short interval lets the memory of written records be reused
+    /// while it is still in the CPU cache, and before the allocator returns it to the system.
     pub write: Duration,
-    /// The longest interval between two flushes.
+    /// The maximum interval between flushes.
     pub flush: Duration,
-    /// A checkpoint is due after this many applied log bytes, or after the size of the last checkpoint if that is
-    /// larger. Both the replay time after a restart and the cost of checkpoints are thus proportional to the size of
-    /// the state.
+    /// A checkpoint is due once this many log bytes have been applied. If the last checkpoint was larger than this, its
+    /// size is used instead. Both the replay time after a restart and the cost of checkpoints are thus proportional to
+    /// the size of the state.
     pub checkpoint_bytes: u64,
     /// The time after which a checkpoint is due if anything was applied.
     pub checkpoint: Duration,
@@ -115,7 +115,7 @@ impl Flusher {
             written: None,
             flushed: Instant::now(),
             last: Instant::now(),
-            // All nodes apply the same bytes. Without different offsets, all would be slow at the same time.
+            // All nodes apply the same entries, so without an offset they would all checkpoint and slow down at once.
             checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
             bytes_at_checkpoint: 0,
             extra: Extra::from_now(shared),
@@ -134,7 +134,7 @@ impl Flusher {
         index > before
     }
 
-    /// Sends an order; it is ignored once the thread has ended.
+    /// Sends a request to the flusher. The request is ignored if the thread has exited.
     pub(crate) fn order(&self, order: Order) {
         ignore(self.orders.lock().unwrap_or_else(PoisonError::into_inner).send(order));
     }
@@ -149,7 +149,7 @@ impl Flusher {
         wait.await.unwrap_or(Err(Unreadable::Closed))
     }
 
-    /// Sends a final order and blocks until the thread has exited.
+    /// Sends a final request and blocks until the thread has exited.
     pub(crate) fn end(&self, order: Order) {
         self.order(order);
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -164,13 +164,13 @@ impl Flusher {
 struct Worker {
     shared: Arc<Shared>,
     flush_policy: FlushPolicy,
-    /// The position up to which the database is written, flushed or not.
+    /// The position up to which records have been written to the database, though not necessarily flushed.
     written: Option<Position>,
     flushed: Instant,
     last: Instant,
     /// Offset added to this node's count of log bytes, so that nodes write their checkpoints at different times.
     checkpoint_offset: u64,
-    /// The counted log bytes when the last checkpoint began.
+    /// The log byte count when the last checkpoint began.
     bytes_at_checkpoint: u64,
     extra: Extra,
     /// The thread that is writing, or wrote, the latest checkpoint.
@@ -179,7 +179,7 @@ struct Worker {
 
 /// The schedule of extra checkpoints. It is separate so that it does not shift the staggered regular checkpoints.
 struct Extra {
-    /// The applied log bytes at the last checkpoint of either kind.
+    /// The number of log bytes applied as of the last checkpoint, whether regular or extra.
     log_bytes: u64,
     /// The time of that checkpoint.
     at: Instant,
@@ -263,7 +263,7 @@ impl Worker {
         }
         let grown = self.counted() - self.bytes_at_checkpoint;
         let since = self.last.elapsed();
-        // Skip the database read if no checkpoint would be due even after an empty one.
+        // Avoid reading the last checkpoint's size if no checkpoint is due even when that size is zero.
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
@@ -317,7 +317,7 @@ impl Worker {
                 return;
             }
             let seq = frozen.state.heads.seq;
-            // The rows up to the checkpoint must be in the database before it becomes valid.
+            // The checkpoint must not become valid until all rows up to it are in the database.
             let done = shared.journal.write_tail().and_then(|position| {
                 shared.journal.with_db(|db| {
                     let mut writer = db.begin_checkpoint(seq)?;

@@ -2,21 +2,22 @@
 
 use std::collections::VecDeque;
 
-/// Minimum length of a forecast. It extends beyond a short retention period because audit records are never dropped.
+/// Minimum number of days to forecast, even if the retention period is shorter. Audit records are never dropped, so the
+/// journal keeps growing.
 const MIN_DAYS: u32 = 30;
 
 /// The size and growth of the journal and its older checkpoints, in bytes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Growth {
-    /// Size of the usage records and checkpoints of each retained closed day, oldest first.
+    /// Size of the usage records and checkpoints for each closed day that is retained, oldest first.
     pub closed: VecDeque<u64>,
-    /// Size of the usage records and checkpoints of the open day.
+    /// Size of the usage records and checkpoints for the current day.
     pub open: u64,
     /// Size of all audit records.
     pub audit: u64,
     pub usage_per_day: u64,
     pub audit_per_day: u64,
-    /// The hours until the open day closes.
+    /// The hours until the current day closes.
     pub open_hours: u32,
 }
 

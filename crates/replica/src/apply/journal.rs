@@ -19,7 +19,7 @@ use crate::types::{TypeConfig, encoding};
 
 /// Maximum size of one database read. A larger page is truncated, and the caller requests the rest.
 pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
-/// Maximum size of the tail. Above it, this node rejects writes until the disk has caught up.
+/// Maximum size of the tail. If the tail grows larger, this node rejects writes until the disk has caught up.
 pub(crate) const MAX_TAIL_BYTES: usize = 512 << 20;
 /// Key of the metadata row that holds the [`Position`] of the database's end.
 pub(crate) const POSITION_KEY: &str = "position";
@@ -28,7 +28,7 @@ const POSITION_FORMAT: u8 = 1;
 /// The size of the digest, which precedes the record in a row.
 const DIGEST_BYTES: usize = 32;
 
-/// A position in the log and in the journal, with the members at that position.
+/// A position in the log and in the journal, and the cluster membership at that position.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     /// The last log entry that is included.
@@ -37,7 +37,7 @@ pub(crate) struct Position {
     /// The members as of that entry.
     #[serde(with = "encoding")]
     pub membership: Arc<StoredMembershipOf<TypeConfig>>,
-    /// The last record of that entry, or of the last entry before it that had one.
+    /// The last journal record produced by that entry or an earlier one.
     pub seq: u64,
     /// Closed license days with the journal positions at which they were closed, oldest first. Bulk rows may be dropped
     /// up to one of these positions.

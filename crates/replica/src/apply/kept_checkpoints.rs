@@ -1,7 +1,7 @@
 //! Decides which checkpoints to keep. A restart needs the newest one and a fallback. As-of queries need older ones,
 //! for as long as the records after them are retained:
 //!
-//! - the first of each license day, because history starts there once the earlier days are dropped;
+//! - the first checkpoint of each license day, because history starts there once the earlier days are dropped;
 //! - one for each stretch of the journal that is as large as a checkpoint. These take no more space than the journal,
 //!   and replaying a stretch takes about as long as loading a checkpoint.
 
@@ -15,9 +15,9 @@ use crate::store::{StateDb, StoreError};
 const FOR_RESTART: usize = 2;
 /// Minimum size on disk of a stretch that gets its own checkpoint (about 50,000 reports).
 const MIN_STRETCH_BYTES: u64 = 2 << 20;
-/// Maximum number of checkpoints besides the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
+/// Maximum number of checkpoints in addition to the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
 const MAX_CHECKPOINTS: usize = 2_000;
-/// Those checkpoints may use at most [`Settings::retention_bytes`] divided by this number.
+/// Checkpoints other than the daily ones may use at most [`Settings::retention_bytes`] divided by this number.
 const SHARE: u64 = 4;
 
 /// A checkpoint's position and size.
@@ -27,7 +27,7 @@ pub(super) struct Kept {
     pub bytes: u64,
 }
 
-/// Removes the checkpoints that are not needed. `days` has the positions at which days were closed.
+/// Removes the checkpoints that are not needed. `days` contains the positions at which days were closed.
 ///
 /// # Errors
 /// Fails on an I/O error.

@@ -97,7 +97,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Scrubs the next files for a request. Also returns all damage that is known.
+/// Scrubs the next few files on behalf of an API request. Also returns all known damage.
 ///
 /// # Errors
 /// Fails on an I/O error other than corruption.

@@ -13,7 +13,8 @@ use crate::types::ShortPast;
 
 /// Key of the metadata row that holds the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
-/// Key of the metadata row that holds the position of the last drop caused by a full disk. Written only under rules 8.
+/// Key of the metadata row that holds the position of the last drop caused by a full disk. Written only under rules
+/// version 8.
 const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
 
 /// The reason for dropping bulk rows.
@@ -41,7 +42,8 @@ pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
     note_short_past(shared, &position, settings, today)
 }
 
-/// Records in the node's health whether fewer days are retained than configured, and whether a full disk caused that.
+/// Updates the node's health to show whether fewer days are retained than configured, and whether a full disk is the
+/// cause.
 pub(super) fn note_short_past(
     shared: &Shared,
     position: &Position,
@@ -73,8 +75,8 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
     Ok(!is_dropped)
 }
 
-/// Drops the bulk rows and the checkpoints up to the end of a day. Returns `false` if no checkpoint has passed it yet:
-/// a restart replays the rows after the newest one, so only rows before it may be dropped.
+/// Drops the bulk rows and checkpoints up to the end of a day. Returns `false` if there is no checkpoint after that
+/// point yet. A restart replays the rows after the newest checkpoint, so only earlier rows may be dropped.
 pub(super) fn drop_upto(
     db: &StateDb,
     upto: u64,
@@ -106,8 +108,8 @@ fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
     Ok(db.meta(key)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// Returns the position up to which bulk rows should be dropped now: the end of the newest day that is too old, or else
-/// of the oldest day when the rows take too many bytes.
+/// Returns the position up to which bulk rows should be dropped now. This is the end of the newest expired day or, if
+/// the rows exceed the size limit, the end of the oldest day.
 fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
     let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
     let oldest = today.back(settings.retention_days);

@@ -20,7 +20,7 @@ use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
 
 type Meta = SnapshotMetaOf<TypeConfig>;
 
-/// The newest snapshot of this node, and the numbering of snapshot directories.
+/// This node's newest snapshot, and the counter used to name snapshot directories.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     /// The last log entry in the newest snapshot.
@@ -43,8 +43,8 @@ impl Snapshots {
         Arc::clone(lock(&self.current).insert(Arc::new((OwnedDir(dir), meta))))
     }
 
-    /// Removes the files of the newest snapshot: their links would keep merged tables and dropped days on the disk. A
-    /// peer that needs a snapshot gets a new one.
+    /// Removes the newest snapshot's files, because their hard links would keep merged tables and dropped days on disk.
+    /// A peer that needs a snapshot gets a new one.
     pub(crate) fn release(&self) {
         lock(&self.current).take();
     }
@@ -103,7 +103,8 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
     if !shared.peers.snapshot_errors().is_empty() {
-        // The peer may have rejected the last snapshot because of damage, or because of tables that are merged by now.
+        // The peer may have rejected the last snapshot because it was damaged or had tables that have since been
+        // merged.
         shared.maintenance.scrub_soon();
         current = None;
     }
@@ -149,7 +150,8 @@ pub(crate) async fn verify(dir: PathBuf) -> io::Result<()> {
     }
 }
 
-/// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks while reading all of it.
+/// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks while the entire snapshot is
+/// read.
 ///
 /// # Errors
 /// Fails if the snapshot is invalid or on an I/O error. An error before the replacement leaves the database unchanged.
@@ -194,7 +196,7 @@ fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Pos
     Ok(())
 }
 
-/// Removes the snapshots of an earlier run.
+/// Removes the snapshots left over from an earlier run.
 ///
 /// # Errors
 /// Fails on an I/O error.

@@ -1,4 +1,5 @@
-//! The applied state: the ledger and its projections, which are applied, written as a checkpoint and loaded together.
+//! The applied state, which consists of the ledger and its projections. They are updated, checkpointed and loaded
+//! together.
 
 use std::sync::Arc;
 
@@ -18,18 +19,18 @@ use crate::read::as_of::Scope;
 use crate::read::published_state::FrozenState;
 use crate::store::{Checkpoint, REPLACE, StateDb, StoreError};
 
-/// The tag of the state's chunks in a checkpoint.
+/// The tag for checkpoint chunks that hold the state.
 const STATE: u8 = 0;
-/// The tag of the projection's chunks.
+/// The tag for chunks that hold the usage projection.
 const USAGE: u8 = 1;
-/// The tag of the projection's chunks with usage by slave. Version 0.1 cannot read them, so they are only written from
-/// rules 6 on.
+/// The tag for chunks that hold usage by slave. Version 0.1 cannot read them, so they are only written under rules
+/// version 6 or later.
 const SLAVES: u8 = 2;
-/// The tag of the projection's chunks with usage by hour, which is only counted from rules 6 on.
+/// The tag for chunks that hold usage by hour, which is tracked since rules version 6.
 const HOURS: u8 = 3;
-/// The tag of the projection's chunks with recent usage by pool, which is only counted from rules 7 on.
+/// The tag for chunks that hold recent usage by pool, which is tracked since rules version 7.
 const POOL_HOURS: u8 = 4;
-/// The tag of the projection's chunks with each pool's sourcetypes and slaves, which are only counted from rules 7 on.
+/// The tag for chunks that hold each pool's usage by sourcetype and slave, which is tracked since rules version 7.
 const POOLS: u8 = 5;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
@@ -60,7 +61,7 @@ pub(crate) enum Unloadable {
     Damaged(String),
 }
 
-/// A row of the journal that cannot be applied.
+/// An error while replaying a journal row.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplayError {
     #[error("row {0} of the journal {1}")]
@@ -134,7 +135,7 @@ impl AppliedState {
     }
 }
 
-/// Writes a checkpoint in chunks: first those of the state itself, then those of the projection.
+/// Writes a checkpoint in chunks: first the state, then the projection.
 ///
 /// # Errors
 /// Fails if `put` fails.

@@ -8,10 +8,10 @@ use quartermaster_core::domain::ledger::Ledger;
 use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::State;
 
-/// Number of digests kept, so that a peer that lags by a few hours can still be compared.
+/// Number of digests to keep. This is enough to compare with a peer that lags by a few hours.
 const MAX_DIGESTS: usize = 8;
 
-/// The newest digests of this node's state, and the nodes whose digests differed.
+/// The most recent digests of this node's state, and the nodes whose digests did not match.
 #[derive(Clone, Default)]
 pub(crate) struct StateDigests {
     inner: Arc<Mutex<Known>>,

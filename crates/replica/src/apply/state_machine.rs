@@ -49,7 +49,7 @@ pub(crate) struct Machine {
 struct Unpublished {
     rows: Vec<Stored>,
     own_records: Vec<Record>,
-    /// The position of a [`Event::StateMarked`] in the entry that is being applied.
+    /// The position of an [`Event::StateMarked`] in the entry that is being applied.
     mark_seq: Option<u64>,
     /// The last such position, with the state at the end of its entry. All nodes compare their digests of this state.
     marked_state: Option<(u64, Arc<State>)>,
@@ -166,7 +166,7 @@ impl Machine {
         entries: &mut impl Iterator<Item = EntryResponder<TypeConfig>>,
     ) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
-        // Threads that this one has just woken may wait for its core while another core is idle: let them run first.
+        // Threads that were just woken may be waiting for this core even if another one is idle, so let them run first.
         thread::yield_now();
         let update = shared.published.begin_update();
         let mut unpublished = Unpublished::default();

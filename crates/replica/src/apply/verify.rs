@@ -32,14 +32,15 @@ pub struct Verified {
     pub records: u64,
     /// Number of expired records that were dropped. The audit chain still holds the chain heads of their days.
     pub dropped: u64,
-    /// The audit chain's head at the requested position, and the digest there unless that day's records were dropped.
+    /// The head of the audit chain at the requested position, and the digest at that position unless the day's records
+    /// were dropped.
     pub asked: Option<(Hash, Option<Hash>)>,
 }
 
 /// The reason why a journal failed verification.
 #[derive(Debug, thiserror::Error)]
 pub enum Broken {
-    /// The database cannot be read; a running node locks it.
+    /// The database cannot be read, for example because a running node has locked it.
     #[error("{0}; stop the node first")]
     Store(#[from] StoreError),
     /// A row cannot be read.
@@ -53,7 +54,7 @@ pub enum Broken {
         /// The decoding error.
         why: String,
     },
-    /// The record states another position, or belongs to the other chain.
+    /// The record contains the wrong position, or belongs to the other chain.
     #[error("record {0} is stored at the wrong position or in the wrong chain")]
     Misplaced(u64),
     /// A record is missing.
@@ -65,7 +66,7 @@ pub enum Broken {
     /// The chain head that is recorded at a day's end differs from the computed one.
     #[error("a record of the day closed by record {0} was modified")]
     DayChanged(u64),
-    /// The journal ends before the position that the database states.
+    /// The journal ends before the position recorded in the database.
     #[error("the journal ends at record {last}, but should end at {position}")]
     Short {
         /// The last record that exists.
@@ -122,7 +123,7 @@ pub(crate) fn verify_database(
 /// The state of both hash chains during verification.
 struct Chains {
     heads: Heads,
-    /// The rules after the last record.
+    /// The rules version in effect after the last record.
     rules: u32,
     /// True if the bulk chain's head is known. It is unknown within a day whose records were dropped.
     bulk_head_known: bool,

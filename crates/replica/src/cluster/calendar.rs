@@ -12,11 +12,12 @@ use super::zone::zone_or_utc;
 /// Maximum time searched for the first moment of a day that has no midnight. This is longer than any gap in any
 /// zone's history (Apia skipped a whole day in 2011).
 const MAX_GAP_MINUTES: i64 = 26 * 60;
-/// Maximum number of days by which the open day may be ahead of the date, so that reports until it begins still count.
+/// Maximum number of days by which the current day may be ahead of the date, so that reports until it begins still
+/// count.
 const MAX_DAYS_AHEAD: u32 = MAX_LATE_DAYS as u32;
 
-/// Returns the calendar at `moment`, given the currently open day. The open day lasts until its own end even if it has
-/// not begun yet, which happens after the zone is changed or cluster time is set back.
+/// Returns the calendar at `moment`, given the currently current day. The current day lasts until its own end even if
+/// it has not begun yet, which happens after the zone is changed or cluster time is set back.
 #[must_use]
 pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     let today = day_of(zone, moment);
@@ -24,8 +25,8 @@ pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     around(zone, later(today, if ahead <= MAX_DAYS_AHEAD { ahead } else { 0 }))
 }
 
-/// Returns the calendar at `moment` if the state's open day has ended. From rules 7 on, the next day opens even if a
-/// new zone further west still has the old date.
+/// Returns the calendar at `moment` if the state's current day has ended. Since rules version 7, the next day opens
+/// even if a new zone further west still has the old date.
 #[must_use]
 pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
     let open = Day(state.calendar.today.0 + u32::from(state.rules.defers_zone_changes()));
@@ -42,7 +43,7 @@ pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day
     calendar(zone, moment, first.unwrap_or(Day(today)))
 }
 
-/// Returns the calendar in which `today` is the open day.
+/// Returns the calendar in which `today` is the current day.
 fn around(zone: &TimeZone, today: Date) -> Calendar {
     let mut starts = [Moment(0); MAX_LATE_DAYS + 1];
     let mut day = today;

@@ -1,5 +1,6 @@
-//! Detects outages, so that the leader can mark its first batch after one. Every node tracks this, because any may be
-//! the next leader. A restart counts as an outage, since the node cannot know whether the others kept running.
+//! Detects outages, so that the leader can mark its first batch after one. Every node tracks this, because any of them
+//! may become the next leader. A restart counts as an outage, since the node cannot know whether the others kept
+//! running.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The request that resets a lost administrator: a file signed by the cluster's CA. A node proposes it at startup, and
-//! the cluster accepts each request only once.
+//! A request to restore administrator access, stored as a file signed by the cluster's CA. A node proposes it at
+//! startup, and the cluster accepts each request only once.
 
 use std::path::Path;
 

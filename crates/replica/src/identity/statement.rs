@@ -1,5 +1,5 @@
 //! Statements that a node signs with its own key. Anyone who has the authority's certificate can check them without the
-//! cluster. A cluster has no other signing key: license issuers keep theirs.
+//! cluster. Node keys are the only signing keys in a cluster, because license issuers never share their private keys.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

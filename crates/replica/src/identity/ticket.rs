@@ -1,4 +1,5 @@
-//! The ticket: one file with everything that a new node needs to join. The operator makes it, and it can be used once.
+//! Join tickets. A ticket is a single-use file, created by the operator, that contains everything a new node needs to
+//! join.
 
 use std::path::Path;
 

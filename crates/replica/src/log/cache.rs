@@ -1,5 +1,6 @@
-//! An in-memory cache of the newest log entries: all that are only in the WAL, plus older ones up to a size limit.
-//! Replication and apply mostly read what was just appended, so they need no database read and no decoding.
+//! An in-memory cache of the newest log entries. It holds every entry that exists only in the WAL, plus older entries
+//! up to a size limit. Replication and apply mostly read what was just appended, so they need no database read and no
+//! decoding.
 
 use std::collections::VecDeque;
 
@@ -10,7 +11,7 @@ pub(super) const CACHE_BYTES: usize = 64 << 20;
 /// Memory overhead of an entry in addition to its encoded size.
 const ENTRY_BYTES: usize = 128;
 
-/// Consecutive entries, up to the last one of the log.
+/// A run of consecutive entries that ends with the last entry in the log.
 #[derive(Default)]
 pub(crate) struct Cache {
     entries: VecDeque<(Entry, usize)>,
@@ -91,8 +92,8 @@ impl Cache {
         }
     }
 
-    /// Returns the entries in `start..end` that fit into `max_bytes`, but at least one. Returns none if `start` is not
-    /// cached.
+    /// Returns the entries in `start..end` that fit into `max_bytes`, but at least one. Returns no entries if `start`
+    /// is not cached.
     pub(super) fn read(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
         let Some(skip) = self.first().and_then(|first| start.checked_sub(first)) else { return Vec::new() };
         let Ok(skip) = usize::try_from(skip) else { return Vec::new() };

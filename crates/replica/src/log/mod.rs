@@ -4,7 +4,8 @@
 //!   pending changes to the WAL, syncs once, and then acknowledges them.
 //! - **Recovery** (`recovery.rs`): at startup, the newest entries are read from the WAL and checked against the
 //!   database. A node that has lost anything it acknowledged does not start.
-//! - **File format**: `store/wal.rs` describes the WAL file, and `WalRecord` in `recovery.rs` what a record contains.
+//! - **File format**: `store/wal.rs` describes the WAL file, and `WalRecord` in `recovery.rs` describes what a record
+//!   contains.
 //! - **Reads** (`reader.rs`): new entries are served from the cache immediately, older ones from the database.
 //!
 //! After a failed write or sync, all further writes fail.
@@ -69,7 +70,7 @@ impl Default for LogOptions {
     }
 }
 
-/// Counters of the log store since it was opened.
+/// Statistics collected since the log store was opened.
 #[derive(Debug, Default)]
 pub struct LogStats {
     /// Syncs of the `log` database, either to save named values or to flush entries.
@@ -109,7 +110,7 @@ impl LogStore {
     /// Creates an empty log and its WAL. Used only when a data directory is set up.
     ///
     /// # Errors
-    /// Fails if either already exists or cannot be written.
+    /// Fails if the log or the WAL already exists or cannot be written.
     pub fn create(log_dir: &Path, wal_path: &Path) -> Result<(), StoreError> {
         LogDb::create(log_dir)?.sync()?;
         Wal::create(wal_path, Shape::USUAL, &recovery::WalRecord::default().encode())?;
@@ -168,8 +169,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
         let before = self.shared.view_mut().vote.replace(*vote);
-        // Learning that the chosen candidate has won commits this node to nothing new, and the leader repeats it after
-        // a restart. Skipping the write saves each node two syncs before the new leader's first entry.
+        // Learning that the chosen candidate has won commits this node to nothing new, and the leader announces it
+        // again after a restart. Skipping the write saves each node two syncs before the new leader's first entry.
         if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
             return Ok(());
         }
@@ -235,8 +236,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.refuse_after_failure()?;
         self.shared.view_mut().purge(log_id);
         if state::next_index(last) <= end {
-            // A snapshot replaces the whole log. This node will acknowledge its last entry, so that must be durable
-            // first.
+            // A snapshot replaces the whole log. This node will acknowledge the snapshot's last entry, so the change
+            // must be made durable first.
             self.writer.wait(|done| Job::Commit { change: Change::Snapshot(log_id), done }).await?;
         }
         self.writer.send(Job::Purge);
@@ -245,7 +246,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 impl LogHandle {
-    /// Returns a function that tells whether the log has entries. Unlike a handle, it does not keep the database open.
+    /// Returns a function that reports whether the log has entries. Unlike a handle, it does not keep the database
+    /// open.
     pub(crate) fn entries_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let shared = Arc::downgrade(&self.shared);
         move || shared.upgrade().is_some_and(|shared| shared.view().last.is_some())
@@ -288,7 +290,7 @@ impl LogHandle {
         self.shared.view().last
     }
 
-    /// Returns the last entry that this node acknowledged as durable, and that was not truncated since.
+    /// Returns the last entry that this node acknowledged as durable, and that has not been truncated since.
     #[must_use]
     pub fn acknowledged(&self) -> Option<LogId> {
         self.shared.acknowledged()

@@ -68,8 +68,8 @@ impl LogReader {
         Ok(Some(found))
     }
 
-    /// Reads entries from `start` on: from the cache if possible, otherwise from the database up to the first cached
-    /// entry.
+    /// Reads entries starting at `start`. Uses the cache if possible, and otherwise reads the database up to the first
+    /// cached entry.
     fn chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let view = self.shared.view();
@@ -157,7 +157,7 @@ impl Walk {
     fn read_chunk(&mut self) -> Result<(), LeaderBoundedStreamError<TypeConfig>> {
         self.check_leader()?;
         let chunk = self.reader.read(self.next, self.end, false)?;
-        // Checked again, because the vote may have changed during the read.
+        // Check again, because the vote may have changed during the read.
         self.check_leader()?;
         if self.begun && chunk.first().is_none_or(|first| first.log_id.index != self.next) {
             return Err(io::Error::from(gap(&self.reader.shared.db, self.next)).into());

@@ -99,8 +99,8 @@ fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, Store
     Ok(last_record)
 }
 
-/// Drops the cached entries from `end` on. If that leaves a gap before `end`, clears the cache: the database holds
-/// the earlier entries.
+/// Drops the cached entries at and after `end`. If that leaves a gap before `end`, clears the cache, because the
+/// database holds the earlier entries.
 fn truncate_cache(cache: &mut Cache, end: u64) {
     cache.truncate(end.checked_sub(1));
     if next_index(cache.last()) != end {

@@ -20,8 +20,8 @@ pub(super) const VOTE: &str = "vote";
 pub(super) const COMMITTED: &str = "committed";
 /// Key of the last purged entry.
 pub(super) const PURGED: &str = "purged";
-/// Key of the sequence number of the last WAL record at the time the values were synced. A WAL that ends before this
-/// number is an outdated copy.
+/// Key under which the WAL's latest sequence number is stored whenever the values are synced. A WAL that ends before
+/// this number is an outdated copy.
 pub(super) const LSN: &str = "turn";
 
 /// The log as openraft sees it.
@@ -33,7 +33,7 @@ pub(crate) struct View {
     pub(super) purged: Option<LogId>,
     /// Index of the first entry: the one after the purged ones, or the first one that was ever appended.
     pub(super) first: u64,
-    /// The last entry; the last purged one when there is none.
+    /// The last entry, or the last purged entry if the log is empty.
     pub(super) last: Option<LogId>,
     pub(super) live_bytes: u64,
     /// Number of truncations so far. A reader that sees this change restarts its read.
@@ -83,7 +83,8 @@ impl SharedLog {
         *self.acknowledged.write().unwrap_or_else(PoisonError::into_inner) = last;
     }
 
-    /// Records the first failure. It is unknown what is durable after that, so nothing more is written or acknowledged.
+    /// Records the first failure. After a failure there is no way to know what is durable, so nothing more is written
+    /// or acknowledged.
     pub(crate) fn fail(&self, error: &StoreError) -> StoreError {
         let first = self.failure.get_or_init(|| error.to_string());
         tracing::error!(error = %error, %first, "the log store has failed and no longer accepts writes");

@@ -17,7 +17,7 @@ struct Times {
 }
 
 impl SyncTimes {
-    /// Returns the moving average of the last syncs, or `None` before the first.
+    /// Returns the moving average of recent sync times, or `None` if there has been no sync yet.
     #[must_use]
     pub fn average(&self) -> Option<Duration> {
         self.lock().average

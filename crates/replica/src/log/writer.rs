@@ -54,7 +54,7 @@ pub(super) enum Change {
     Snapshot(LogId),
 }
 
-/// The party to notify when a job is done.
+/// How to report that a job is done.
 pub(super) enum Completion {
     Openraft(IOFlushed<TypeConfig>),
     Waiter(oneshot::Sender<io::Result<()>>),
@@ -136,7 +136,7 @@ struct Worker {
     on_sync: Option<SyncObserver>,
 }
 
-/// Commits that are made durable together.
+/// A group of commits that are made durable together.
 #[derive(Default)]
 struct Group {
     changes: Vec<Change>,

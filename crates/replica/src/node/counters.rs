@@ -1,4 +1,4 @@
-//! Counters of a replica, and the sizes of the log's recent entries.
+//! A replica's counters, and the sizes of recent log entries.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The status of a node and its cluster, as this node knows it.
+//! The status of a node and its cluster, as seen by this node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Serves established connections. Append streams get their responses in order, and calls as they complete.
+//! Serves established connections. On an append stream, responses are sent in request order. Responses to calls are
+//! sent as soon as they are ready.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Detects that a peer's process has exited: all its connections to this node have closed, and its port refuses new
-//! ones. A machine that lost power or its network shows neither sign, and is only detected by a timeout.
+//! ones. A machine that has lost power or network connectivity shows neither sign, and is only detected by a timeout.
 
 use std::io::ErrorKind;
 use std::sync::Arc;

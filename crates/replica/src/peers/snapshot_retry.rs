@@ -1,4 +1,4 @@
-//! Backoff between attempts to send a snapshot. openraft on its own would retry immediately and forever.
+//! Backoff between attempts to send a snapshot. Without it, openraft would retry immediately and forever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,11 +1,12 @@
 //! The leader's read index: a log index that covers every write acknowledged so far. It is valid only if no newer
-//! leader has been elected, which a quorum must confirm. Only as many peers as a quorum needs are asked at first.
+//! leader has been elected, which a quorum must confirm. Initially, the leader contacts only as many peers as it needs
+//! for a quorum.
 //!
-//! A quorum is sufficient for this reason: if a newer leader acknowledged a write before the read began, a majority
-//! had already elected it. Every quorum includes a node of that majority, which stored its vote before granting it.
-//! That node reports the newer leader, and the read is not served. The argument needs neither clocks nor leases.
-//! A restarted leader must be elected again (`enable_leader_restore` is off), because it could lack entries that it
-//! had acknowledged.
+//! A quorum is sufficient because if a newer leader acknowledged a write before the read began, a majority had already
+//! elected it. Every quorum includes a node of that majority, which stored its vote before granting it. That node
+//! reports the newer leader, and the read is not served. The argument needs neither clocks nor leases. A restarted
+//! leader must be elected again (`enable_leader_restore` is off), because it could lack entries that it had
+//! acknowledged.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -21,10 +22,10 @@ use crate::node::shared::Shared;
 use crate::peers::messages::LeaderId;
 use crate::types::TypeConfig;
 
-/// If the first peers have not responded after this long, all remaining voters are asked too.
+/// If the first peers have not responded after this long, all remaining voters are contacted too.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(5);
 
-/// The peers that confirmed this node's leadership most recently. They are asked first.
+/// The peers that confirmed this node's leadership most recently. They are contacted first.
 #[derive(Default)]
 pub(crate) struct Followers(Mutex<BTreeSet<u64>>);
 
@@ -38,7 +39,7 @@ impl Followers {
     }
 }
 
-/// The leadership that a quorum must confirm.
+/// A claim to leadership that a quorum must confirm.
 struct Claim {
     id: LeaderId,
     /// A log index that covers every write that this leader and its predecessors have acknowledged.
@@ -67,7 +68,7 @@ impl Claim {
     }
 }
 
-/// Returns true if a quorum follows the leader. Asks the peers in `last` first, and the others if those are slow.
+/// Returns true if a quorum follows the leader. Contacts the peers in `last` first, and the others if those are slow.
 async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     claim: &Claim,
     followers: &mut BTreeSet<u64>,

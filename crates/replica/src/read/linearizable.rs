@@ -18,10 +18,11 @@ use crate::{Unavailable, ignore};
 
 /// Delay after a failed barrier. A leader change cuts it short.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Time that a barrier waits for this node to apply its index. It is long because a retry would only get a later index.
+/// How long a barrier waits for this node to apply its read index. The timeout is long because a retry would only have
+/// to wait for a later index.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The queue of requests that wait for the next barrier.
+/// The queue of requests that are waiting for the next barrier.
 pub(crate) struct Reads {
     waiting: mpsc::UnboundedSender<oneshot::Sender<()>>,
 }

@@ -35,7 +35,7 @@ impl FrozenState {
     }
 }
 
-/// The threads that read the state, which determines how the state machine updates it.
+/// Which threads read the state. This determines how the state machine updates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
     /// Readers run on other threads and never block. The parts of the state that change are copied.
@@ -49,7 +49,7 @@ pub(crate) struct PublishedState {
     newest: RwLock<Arc<FrozenState>>,
     readers: Readers,
     applied: watch::Sender<u64>,
-    /// The last time at which this node knew its state to be up to date.
+    /// The last time that this node's state was known to be up to date.
     fresh: RwLock<Instant>,
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct StateUpdate<'a> {
 }
 
 impl StateUpdate<'_> {
-    /// Publishes the new state, and wakes the tasks that wait for its index.
+    /// Publishes the new state, and wakes the tasks that are waiting for its index.
     pub(crate) fn publish(self, newer: Arc<FrozenState>) {
         let StateUpdate { published, held } = self;
         let index = newer.index();

@@ -15,7 +15,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use super::published_state::FrozenState;
 use crate::Reply;
 
-/// Maximum lag of a view's time behind the running clock. Tolerating some lag avoids a clone on most reads.
+/// How far a view's time may lag behind the clock. Tolerating some lag avoids a clone on most reads.
 const MAX_LAG_MS: u64 = 1_000;
 
 /// An immutable snapshot of the state.
@@ -25,13 +25,13 @@ pub struct View {
     pub state: Arc<State>,
     /// Usage by day and dimension, as of the same record.
     pub usage: Arc<UsageHistory>,
-    /// Time since this node last knew that it was up to date; zero for a linearizable read.
+    /// Time since this node's state was last known to be up to date, or zero for a linearizable read.
     pub age: Duration,
 }
 
 impl View {
     /// Advances the view's time to `now`. In an idle cluster the last record is old, but silent slaves and expired
-    /// licenses must still be reported according to the running clock.
+    /// licenses must still be reported as of the current time.
     pub(crate) fn at(self, now: Moment) -> View {
         if now <= self.state.now.plus_ms(MAX_LAG_MS) {
             return self;

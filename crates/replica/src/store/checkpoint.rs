@@ -1,5 +1,5 @@
-//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed.
-//! A file gets its final name only when it, and every row up to its sequence number, is on disk.
+//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed. A file gets its
+//! final name only after both the file and all rows up to its sequence number are on disk.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};

@@ -2,8 +2,8 @@
 //! RocksDB verifies only the blocks that it happens to read.
 //!
 //! The open database's caches would hide new damage, so its tables are read through a hard-linked copy. RocksDB leaves
-//! the behavior of a read-only instance next to a writer undefined. A secondary instance is allowed, but on meeting a
-//! damaged table it silently falls back to a state without that table.
+//! the behavior of a read-only instance next to a writer undefined. A secondary instance is allowed, but if it
+//! encounters a damaged table, it silently falls back to a state without that table.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,8 +1,8 @@
 //! Merges small tables, so that the number of files grows with the data rather than with the number of flushes.
 //!
 //! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits
-//! a damaged table or fills the disk makes it reject all further writes. Rows are therefore only compacted from here,
-//! after the tables' checksums have been verified and only if there is enough free space.
+//! a damaged table or fills the disk makes RocksDB reject all further writes. Rows are therefore only compacted from
+//! here, after the tables' checksums have been verified and only if there is enough free space.
 
 use std::collections::VecDeque;
 use std::sync::PoisonError;

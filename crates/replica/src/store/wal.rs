@@ -9,7 +9,7 @@
 //!
 //! # File format
 //! The file has a fixed length and is a ring of equal segments ([`Shape`]). Records follow one another in the newest
-//! segment. A record that does not fit begins another one, which was released or never used. Each record begins at a
+//! segment. A record that does not fit starts a new segment, which must be released or unused. Each record begins at a
 //! multiple of 4,096 bytes and is padded with zeros. Numbers are big-endian:
 //!
 //! | Bytes | Field |
@@ -24,7 +24,7 @@
 //! bytes, so that data sent by a client can never be mistaken for a record.
 //!
 //! Segments before a gap in the sequence numbers were released. A record that a crash left half written was never
-//! acknowledged and is ignored. It cannot damage another record, because no two share a page.
+//! acknowledged and is ignored. It cannot damage another record, because no two records share a page.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};

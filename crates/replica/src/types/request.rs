@@ -1,4 +1,4 @@
-//! Options and errors of requests to a replica.
+//! Options and errors for requests to a replica.
 
 /// The phases in which a command may be submitted. Client requests need a serving node; the node's own commands do not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

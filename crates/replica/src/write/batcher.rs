@@ -29,7 +29,8 @@ pub(crate) const MAX_BATCH_INTENTS: usize = 2_048;
 pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Maximum size of one intent. This covers a full usage request or any realistic license.
 pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
-/// Timeout of one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader hangs.
+/// Timeout for one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader
+/// hangs.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a failed attempt is retried. A leader change cuts it short.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -70,7 +71,7 @@ impl Forwarder {
     }
 }
 
-/// The queue of items to propose. This node's own intents are bounded by the number of waiting callers
+/// The queue of items to propose. The number of this node's own intents is bounded by the number of waiting callers
 /// ([`super::pending::MAX_WAITING`]).
 pub(crate) struct Proposals {
     items: mpsc::UnboundedSender<Item>,
@@ -104,7 +105,7 @@ impl Proposals {
     pub(crate) async fn forwarded(&self, intents: Vec<Bytes>) -> Option<Attempt> {
         let permit = Arc::clone(&self.forwarded).try_acquire_owned().ok()?;
         if intents.is_empty() {
-            // An empty batch is a follower's probe for free capacity.
+            // A follower sends an empty batch to check whether the queue has room.
             return Some(Attempt::NotProposed);
         }
         let (answer, result) = oneshot::channel();
@@ -115,7 +116,7 @@ impl Proposals {
     /// Takes all permits for forwarded batches until the result is dropped.
     #[cfg(test)]
     pub(crate) fn take_all_places(&self) -> Vec<OwnedSemaphorePermit> {
-        // A probe may hold one for a moment.
+        // A capacity probe may briefly hold a permit.
         std::iter::repeat_with(|| Arc::clone(&self.forwarded).try_acquire_owned().ok())
             .flatten()
             .take(MAX_FORWARDED)
@@ -161,8 +162,8 @@ impl PendingBatch {
                 if !has_room && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
-                // Nodes before 0.3 forward these intents unchecked. Drop only those, so that a login in the same batch
-                // still succeeds.
+                // Nodes older than 0.3 forward these intents without checking them. Drop only these intents, so that a
+                // login in the same batch still succeeds.
                 let count = intents.len();
                 intents.retain(|intent| !is_rejected(intent));
                 match intents.len() {
@@ -191,7 +192,8 @@ impl PendingBatch {
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     let mut window = Window::default();
     let mut left_over = None;
-    // A time step or the end of an outage must be recorded by exactly one batch, so batches must not overlap then.
+    // A time step or the end of an outage must be recorded by exactly one batch, so batches must not overlap while
+    // either is pending.
     let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
     loop {
         let first = match left_over.take() {
@@ -224,7 +226,7 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
     let count = intents.len();
     let attempt = match leader {
         Some(_) if time == TimeStatus::Unpolled => Attempt::NotProposed,
-        // The leader proposes even if cluster time is behind, because this batch's stamp makes the pending step.
+        // The leader proposes even if cluster time is behind, because this batch's stamp applies the pending time step.
         Some(leader) if leader == shared.node => propose_as_leader(shared, &intents, time).await,
         Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
         // Ticks and batches from other nodes are never forwarded: their senders retry with the new leader.

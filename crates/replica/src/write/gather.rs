@@ -2,11 +2,12 @@
 
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Maximum number of yields per batch. Yielding stops as soon as the queue stops growing, so a lone caller pays for
-/// one.
+/// Maximum number of yields per batch. Yielding stops as soon as the queue stops growing, so a single caller only pays
+/// for one yield.
 const MAX_YIELDS: usize = 8;
 
-/// Yields to the runtime while the queue grows, so that requests of ready tasks join this batch instead of the next.
+/// Yields to the runtime while the queue grows, so that requests from runnable tasks join this batch instead of the
+/// next.
 pub(crate) async fn wait_to_fill<T>(queue: &UnboundedReceiver<T>) {
     for _ in 0..MAX_YIELDS {
         let waiting = queue.len();

@@ -173,8 +173,8 @@ impl PendingProposals {
         }
     }
 
-    /// Returns the numbers of all pending intents that may be in the log. They are proposed again after the
-    /// installation of a snapshot, because the skipped entries may have contained them.
+    /// Returns the numbers of all pending intents that may be in the log. They are proposed again after a snapshot is
+    /// installed, because the skipped entries may have contained them.
     #[must_use]
     pub(crate) fn proposed_numbers(&self) -> Vec<u64> {
         let mut numbers: Vec<u64> =

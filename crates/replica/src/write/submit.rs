@@ -36,7 +36,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// A proposed intent whose caller waits for its record.
+/// A proposed intent whose caller is waiting for its record.
 struct Proposed<'a> {
     waiting: Waiting<'a>,
     answered: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
@@ -64,7 +64,8 @@ pub(crate) fn submit_request<'a>(
 /// Proposes the command immediately and returns a future that resolves once this node has applied it.
 ///
 /// # Errors
-/// Fails if this node cannot apply the command, with [`Unavailable::Unknown`] if it may have been applied anyway.
+/// Fails if this node cannot apply the command. The error is [`Unavailable::Unknown`] if the command may have been
+/// applied anyway.
 pub(crate) fn submit<'a>(
     shared: &'a Shared,
     actor: &Actor,

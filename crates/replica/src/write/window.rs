@@ -19,11 +19,12 @@ use super::batcher::MAX_BATCH_BYTES;
 const BATCHES_PER_ROUND: u32 = 24;
 /// Minimum time between two overlapping batches. This is the resolution of tokio's timers.
 const MIN_GAP: Duration = Duration::from_millis(1);
-/// A batch that takes this many rounds may be stuck. No further batch starts then, so that later requests can still
-/// fail with a definite outcome.
+/// A batch that has been in flight for this many rounds may be stuck. No further batches are started in that case, so
+/// that later requests can still fail with a definite outcome.
 const OVERDUE_ROUNDS: u32 = 3;
 
-/// Attempts start in the order in which they are pushed, so their timestamps enter the log in order.
+/// The batches in flight. Attempts start in the order in which they are pushed, so their timestamps enter the log in
+/// order.
 #[derive(Default)]
 pub(super) struct Window<'a> {
     /// Each attempt resolves to its number and whether its batch was committed.
@@ -57,7 +58,7 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// Waits until another batch may start. It overlaps with others only if `may_overlap` returns true.
+    /// Waits until another batch may start. Batches overlap only if `may_overlap` returns true.
     pub(super) async fn room(&mut self, may_overlap: impl Fn() -> bool) {
         while !self.in_flight.is_empty() {
             let due = self.next_due();

@@ -1,9 +1,9 @@
 //! Heartbeats, election timeouts and leases.
 //!
 //! openraft derives all of these from three fixed timeouts, and discards responses that arrive later. Timeouts short
-//! enough to detect a dead leader quickly would stall a cluster with distant nodes or slow disks. openraft therefore
-//! gets generous limits, and this module tells it when to send heartbeats and when to campaign. Safety does not depend
-//! on these timers: openraft still decides every vote by term and log position.
+//! enough to detect a dead leader quickly would stall a cluster with distant nodes or slow disks. openraft is therefore
+//! configured with generous timeouts, and this module tells it when to send heartbeats and when to campaign. Safety
+//! does not depend on these timers: openraft still decides every vote by term and log position.
 
 mod state;
 

@@ -1,6 +1,6 @@
-//! Checks that the cluster commits. Peers respond to pings from memory even if their disks hang, so only a log entry
-//! proves that a write would succeed. An idle leader therefore writes a blank entry every second, which produces no
-//! record and is understood by every release.
+//! Checks that the cluster can commit writes. Peers respond to pings from memory even if their disks hang, so only a
+//! log entry proves that a write would succeed. An idle leader therefore writes a blank entry every second, which
+//! produces no record and is understood by every release.
 
 use std::collections::BTreeSet;
 use std::pin::pin;

@@ -1,4 +1,5 @@
-//! A node's health as reported to its peers and its operator: whether it commits, and the state of its disk and files.
+//! A node's health as reported to its peers and its operator: whether it can commit writes, and the state of its disk
+//! and files.
 
 pub(crate) mod commits;
 pub(crate) mod handover;

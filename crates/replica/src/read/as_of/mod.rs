@@ -23,7 +23,8 @@ use crate::apply::journal::Unreadable;
 use crate::apply::state::AppliedState;
 use crate::{Replica, Unavailable, View, next_calendar};
 
-/// Timeout of a query, including its wait in the queue. Replay progress is kept, so a retry continues where it stopped.
+/// Timeout for a query, including the time spent in the queue. Replay progress is kept, so a retry continues where it
+/// stopped.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum time that a rebuilt state stays cached after its last use.
 const KEPT_FOR: Duration = Duration::from_secs(60);
@@ -38,7 +39,7 @@ const POLL: Duration = Duration::from_millis(10);
 pub enum When {
     /// Right after this record.
     Record(u64),
-    /// At this cluster time, after all its records.
+    /// At this cluster time, after all records with that timestamp.
     Time(Moment),
 }
 
@@ -47,8 +48,8 @@ pub enum When {
 pub enum Scope {
     /// The whole state.
     Everything,
-    /// Only licenses, seats, accounts and settings, which is faster when there are many slaves. Slaves, used bytes,
-    /// warnings and the journal's digest are wrong in such a state and must not be shown.
+    /// Only licenses, seats, accounts and settings, which is faster when there are many slaves. Slaves, usage, warnings
+    /// and the journal digest are inaccurate in such a state and must not be shown.
     WithoutUsage,
 }
 
@@ -88,7 +89,7 @@ pub enum AsOfError {
         /// The earliest point that is still available.
         kept_from: Point,
     },
-    /// The requested point lies between a backup and the restore from it.
+    /// The requested point is after a backup was taken, but before the cluster was restored from that backup.
     Lost {
         /// The backup's last record.
         last_saved: u64,
@@ -187,7 +188,7 @@ impl Replica {
     /// Returns an earlier state, rebuilt from this node's own files. No quorum is needed.
     ///
     /// # Errors
-    /// Fails if that state is no longer kept, the files cannot be read, or it takes too long.
+    /// Fails if that state is no longer kept, the files cannot be read, or the query times out.
     pub async fn as_of(&self, query: Query) -> Result<View, AsOfError> {
         let answer = match self {
             Replica::InMemory(in_memory) => timeout(TIMEOUT, in_memory.as_of.view(Arc::clone(in_memory), query)).await,

@@ -1,4 +1,4 @@
-//! Rebuilds the state up to a record, from the nearest state before it.
+//! Rebuilds the state as of a given record, starting from the nearest earlier state.
 
 use tokio_util::sync::CancellationToken;
 
@@ -9,7 +9,7 @@ use crate::{Page, Unavailable};
 /// Number of records read at a time.
 const RECORDS_AT_A_TIME: u64 = 2_048;
 
-/// The state that was rebuilt last, for each scope.
+/// The most recently rebuilt state for each scope.
 #[derive(Default)]
 pub(super) struct Rebuilt {
     everything: Option<AppliedState>,

@@ -1,8 +1,8 @@
 //! The encoding of openraft's values on disk and on the wire.
 //!
-//! The encoding is positional, and openraft changes its types between releases. Each type therefore has our own layout
-//! in `layouts.rs`, and openraft is built without serde, so none of its values can reach a disk or a peer any other
-//! way. Fields of these types are marked `#[serde(with = "encoding")]`.
+//! The encoding is positional, and openraft changes its types between releases. We therefore define our own layout for
+//! each type in `layouts.rs`, and openraft is built without serde, so none of its values can reach a disk or a peer any
+//! other way. Fields of these types are marked `#[serde(with = "encoding")]`.
 
 mod layouts;
 

@@ -1,4 +1,4 @@
-//! Finds the record that was the newest at a given time.
+//! Finds the latest record as of a given time.
 //!
 //! Time only goes backward where an administrator set it, so a binary search works between two such records. A time
 //! that occurred twice resolves to its last occurrence, because the clock was wrong the first time.
@@ -65,8 +65,8 @@ impl Timeline {
     }
 }
 
-/// Returns the first record whose state can be rebuilt: from the empty state, or from a checkpoint after what was
-/// dropped.
+/// Returns the earliest record whose state can be rebuilt, either from the empty state or from a checkpoint that
+/// follows the dropped records.
 fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
     match archive.dropped()? {
         0 => Ok(1),

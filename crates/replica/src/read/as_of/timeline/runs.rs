@@ -9,7 +9,8 @@ use crate::read::as_of::{Archive, AsOf, Query, Scope, When};
 use crate::{Replica, Unavailable};
 
 impl Replica {
-    /// Returns the runs up to record `last`, by which time had been set `times_set` times. Setting the time ends a run.
+    /// Returns the runs up to record `last`. `times_set` is the number of times that cluster time had been set by then.
+    /// Each such change ends a run.
     ///
     /// # Errors
     /// Fails if the journal cannot be read.
