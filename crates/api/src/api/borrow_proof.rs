@@ -38,7 +38,7 @@ pub struct Borrowed {
 /// Creates the proof for a borrowed session; `None` when this node has no certificate to sign with.
 ///
 /// # Errors
-/// When signing fails.
+/// Fails if signing fails.
 pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<BorrowProof>, IdentityError> {
     let Some(signer) = &cx.signer else { return Ok(None) };
     let borrowed = Borrowed {

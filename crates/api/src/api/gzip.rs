@@ -13,7 +13,7 @@ impl Body {
     /// Like [`Body::read`], but also accepts gzip. `limit` applies to both the compressed and the decompressed size.
     ///
     /// # Errors
-    /// When the body is too large, too slow, incomplete, not valid gzip, or in an unsupported encoding.
+    /// Fails if the body is too large, too slow, incomplete, not valid gzip, or in an unsupported encoding.
     pub async fn read_unpacked(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
         let encoding = head.header(CONTENT_ENCODING).unwrap_or_default();
         if !["gzip", "x-gzip"].iter().any(|gzip| encoding.eq_ignore_ascii_case(gzip)) {

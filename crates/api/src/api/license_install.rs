@@ -20,7 +20,7 @@ impl Call {
     /// checks again with the newest state, because another node may have added the key a moment ago.
     ///
     /// # Errors
-    /// When it is not a valid license for this site, or this node cannot get the newest state.
+    /// Fails if it is not a valid license for this site, or this node cannot get the newest state.
     pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
         let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
         let license = match read(&self.view().state.licensing.keys) {
@@ -45,7 +45,7 @@ impl Call {
     /// Installs a document. The caller's idempotency key is bound to `body`; `dialect` is the label in metrics.
     ///
     /// # Errors
-    /// When the license is invalid, the command is refused, or this node cannot serve it.
+    /// Fails if the license is invalid, the command is refused, or this node cannot serve it.
     pub async fn install_license(
         &mut self,
         dialect: &'static str,

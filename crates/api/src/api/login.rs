@@ -30,7 +30,7 @@ pub struct TokenRequest {
 /// Returns the caller and the lifetime of a login token in milliseconds.
 ///
 /// # Errors
-/// When the password is wrong, or this node cannot check it.
+/// Fails if the password is wrong, or this node cannot check it.
 pub async fn check_password(
     cx: &Context,
     head: &Head,
@@ -59,7 +59,7 @@ pub async fn check_password(
 /// token and the retry returns the new one.
 ///
 /// # Errors
-/// When the command is refused, or this node cannot serve it.
+/// Fails if the command is refused, or this node cannot serve it.
 pub async fn make_token(
     cx: &Context,
     head: &Head,

@@ -163,7 +163,7 @@ pub struct Call {
     /// The caller; `None` for public endpoints only.
     pub caller: Option<Caller>,
     pub credentials: Option<Credentials>,
-    /// The state that the caller was authenticated against. A read responds from it; a write releases it.
+    /// The state that the caller was authenticated against. Reads are served from this view, and writes release it.
     pub view: Option<View>,
 }
 
@@ -173,7 +173,7 @@ pub trait Dialect: 'static {
     const NAME: &'static str;
     /// The leading path segments that select this dialect.
     const PREFIXES: &'static [&'static str];
-    /// Whether every path with GET also supports HEAD.
+    /// Whether every path that supports GET also supports HEAD.
     const HEAD_IS_GET: bool = true;
     /// The route that handles OPTIONS on every known path, if the API supports that.
     const OPTIONS: Option<&'static Route> = None;
@@ -183,7 +183,7 @@ pub trait Dialect: 'static {
     /// Returns the request path in the form that the route table uses.
     ///
     /// # Errors
-    /// When the path does not belong to this API.
+    /// Fails if the path does not belong to this API.
     fn path(head: &Head) -> Result<Cow<'_, [String]>, BadRequest> {
         Ok(Cow::Borrowed(&head.path))
     }
@@ -194,14 +194,14 @@ pub trait Dialect: 'static {
     /// Extracts the credentials of a request. The default supports Basic and Bearer.
     ///
     /// # Errors
-    /// When the credentials are missing or use an unsupported scheme.
+    /// Fails if the credentials are missing or use an unsupported scheme.
     fn credentials(head: &Head) -> Result<Credentials, AuthError> {
         head.credentials.as_deref().cloned().map_or_else(|| Credentials::from_headers(&head.headers), Ok)
     }
     /// Reads the options that apply to every route, such as the client's timeout or a dry run.
     ///
     /// # Errors
-    /// When one of them is invalid.
+    /// Fails if an option is invalid.
     fn prepare(_cx: &Context, _head: &mut Head) -> Result<(), ApiError> {
         Ok(())
     }
@@ -326,7 +326,7 @@ impl Call {
     /// Calls the route's handler.
     ///
     /// # Errors
-    /// The handler's error.
+    /// Returns the handler's error.
     pub async fn handle(&mut self) -> router::Result {
         match self.route.handler {
             Handler::Sync(handler) => handler(self),
@@ -343,7 +343,7 @@ impl Call {
     /// Parses the first path parameter as a number.
     ///
     /// # Errors
-    /// When it is not a number, which is reported as an unknown path.
+    /// Fails if the parameter is not a number. This is reported as an unknown path.
     pub fn number(&self) -> Result<u64, ApiError> {
         self.path_param(0).parse().map_err(|_no_number| BadRequest::UnknownPath.into())
     }
@@ -351,7 +351,8 @@ impl Call {
     /// Returns the state that the caller was authenticated against.
     ///
     /// # Panics
-    /// When called for a public endpoint or after a write, which have no view. That is a bug in the handler.
+    /// Panics if called for a public endpoint or after a write, because there is no view in those cases. This indicates
+    /// a bug in the handler.
     #[must_use]
     pub fn view(&self) -> &View {
         self.view.as_ref().expect("a view exists only before a write, and not for public endpoints")
@@ -360,7 +361,7 @@ impl Call {
     /// Returns the authenticated caller.
     ///
     /// # Panics
-    /// When called for a public endpoint. That is a bug in the handler.
+    /// Panics if called for a public endpoint. That is a bug in the handler.
     #[must_use]
     pub fn caller(&self) -> &Caller {
         self.caller.as_ref().expect("only public endpoints have no caller")

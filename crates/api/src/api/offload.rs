@@ -12,7 +12,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::response::{BodyStream, Content, Response};
 
-/// Number of chunks of a streamed body that are buffered, so that the next one is produced while one is being sent.
+/// Number of chunks to buffer for a streamed body, so that the next chunk is produced while the current one is being
+/// sent.
 const CHUNKS_AHEAD: usize = 1;
 
 /// Maximum number of medium-sized requests on the replica's thread. If all are ready at once, they take about 20 ms.

@@ -250,7 +250,7 @@ async fn admit(
 /// Returns the requested read consistency. `?consistency=stale` is for clients that prefer old data to an error.
 ///
 /// # Errors
-/// When the parameter is neither `stale` nor `linearizable`.
+/// Fails if the parameter is neither `stale` nor `linearizable`.
 pub fn consistency(head: &Head) -> Result<Consistency, BadRequest> {
     match head.param("consistency") {
         None | Some("linearizable" | "") => Ok(Consistency::Linearizable),

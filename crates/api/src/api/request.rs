@@ -157,7 +157,7 @@ impl Head {
     /// Parses a query parameter as a number.
     ///
     /// # Errors
-    /// When it is present, but not a number.
+    /// Fails if the parameter is present but is not a number.
     pub fn number(&self, name: &'static str) -> Result<Option<u64>, BadRequest> {
         self.param(name)
             .map(|value| {
@@ -170,7 +170,7 @@ impl Head {
     /// Parses a query parameter as a boolean. A parameter without a value is true, and a missing one is false.
     ///
     /// # Errors
-    /// When the value is not a boolean.
+    /// Fails if the value is not a boolean.
     pub fn flag(&self, name: &'static str) -> Result<bool, BadRequest> {
         match self.param(name) {
             None | Some("false" | "0" | "no") => Ok(false),
@@ -284,7 +284,7 @@ impl Body {
     /// Returns the next chunk, or `None` at the end of the body.
     ///
     /// # Errors
-    /// When the chunk does not arrive in time, or the connection is closed.
+    /// Fails if the chunk does not arrive in time, or the connection is closed.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BadRequest> {
         let Some(unread) = &mut self.0 else { return Ok(None) };
         // A short body usually arrives with the head, so try without a timer first.
@@ -313,7 +313,7 @@ impl Body {
     /// A byte-order mark is removed, and UTF-16 with such a mark is converted to UTF-8.
     ///
     /// # Errors
-    /// When the body is too large, too slow, incomplete or compressed.
+    /// Fails if the body is too large, too slow, incomplete or compressed.
     pub async fn read(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
         check_encoding(head)?;
         self.read_as_sent(limit).await.map(in_utf8)
@@ -359,7 +359,7 @@ pub(super) fn in_utf8(body: Bytes) -> Bytes {
 /// Rejects compressed bodies, whose decompressed size the limits would not cover.
 ///
 /// # Errors
-/// When the body is compressed.
+/// Fails if the body is compressed.
 pub fn check_encoding(head: &Head) -> Result<(), BadRequest> {
     match head.header(CONTENT_ENCODING) {
         None | Some("identity" | "") => Ok(()),
@@ -373,7 +373,7 @@ pub const MAX_DEPTH: usize = 64;
 /// Rejects deeply nested JSON before it can overflow the stack of a recursive parser.
 ///
 /// # Errors
-/// When the nesting is deeper than [`MAX_DEPTH`].
+/// Fails if the nesting is deeper than [`MAX_DEPTH`].
 pub fn check_depth(body: &[u8]) -> Result<(), BadRequest> {
     let mut depth = 0_usize;
     let mut at = 0;

@@ -60,7 +60,8 @@ impl Response {
     /// Creates a JSON response.
     ///
     /// # Panics
-    /// If `value` cannot be serialized. Dialects only pass plain data with string keys, which always can.
+    /// Panics if `value` cannot be serialized. This cannot happen for the plain data with string keys that dialects
+    /// pass.
     #[must_use]
     pub fn json(status: StatusCode, value: &impl Serialize) -> Response {
         let mut json = Vec::with_capacity(INITIAL_BYTES);

@@ -282,8 +282,8 @@ impl Router {
         self.templates.values().flatten().flat_map(|template| template.routes.iter().copied())
     }
 
-    /// Returns the template that matches a path, with its path parameters. If several match, the first one that supports
-    /// the method wins, so a user can be named `login` although a literal `login` path exists for PUT.
+    /// Returns the template that matches a path, with its path parameters. If several match, the first one that
+    /// supports the method wins, so a user can be named `login` even though a literal `login` path exists for PUT.
     #[must_use]
     pub fn find(&self, path: &[String], method: &str) -> Option<(&Template, PathParams)> {
         let group = self.templates.get(path.get(self.shared).map_or("", String::as_str))?;

@@ -23,7 +23,7 @@ impl Chain {
     /// Adds the next audit record, and returns it decoded.
     ///
     /// # Errors
-    /// When the bytes do not decode to an audit record with the expected sequence number.
+    /// Fails if the bytes do not decode to an audit record with the expected sequence number.
     pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
         let record = decode(stored.seq, &stored.bytes)?;
         for event in record.outcome.events().iter() {

@@ -23,7 +23,7 @@ pub struct Position {
     pub seq: u64,
     /// Cluster time when it was signed.
     pub time: Moment,
-    /// The journal's digest, which also covers the usage of the open day.
+    /// The journal's digest, which also covers the usage of the current day.
     pub digest: Hash,
     /// The head of the audit chain. Unlike the digest, it can be computed again after usage records were dropped.
     pub audit: Hash,
@@ -55,7 +55,7 @@ impl Position {
     /// Signs the position and returns it as text.
     ///
     /// # Errors
-    /// When the node cannot sign.
+    /// Fails if the node cannot sign.
     pub fn sign(&self, signer: &Signer) -> Result<String, VerifyError> {
         Ok(Note::sign(TITLE, &self.fields(), signer)?.text())
     }
@@ -63,7 +63,7 @@ impl Position {
     /// Parses and verifies a signed position. Changed line endings and whitespace around lines are tolerated.
     ///
     /// # Errors
-    /// When the text was modified, or was not signed by a node of the CA `authority` (PEM).
+    /// Fails if the text was modified, or was not signed by a node of the CA `authority` (PEM).
     pub fn verify(text: &str, authority: &str) -> Result<Position, VerifyError> {
         let text: String = text.trim_ascii().lines().flat_map(|line| [line.trim_ascii(), "\n"]).collect();
         Ok(Position::signed_in(&Note::parse(TITLE, &text)?, authority)?.0)
@@ -72,7 +72,7 @@ impl Position {
     /// Compares the position with a journal's hashes at the same record. `found` is `None` if the journal is shorter.
     ///
     /// # Errors
-    /// When that journal does not continue the one that was signed.
+    /// Fails if that journal does not continue the one that was signed.
     pub fn compare(&self, found: Option<Found>) -> Result<(), VerifyError> {
         let Position { seq, time, .. } = self;
         match found {

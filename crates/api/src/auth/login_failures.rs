@@ -53,7 +53,7 @@ impl Failures {
         (failed.times >= most && failed.unlocked >= unlocked).then(|| left.as_secs().max(1))
     }
 
-    /// Forgets the failures of a pair after a successful login.
+    /// Clears the failures for a user and address after a successful login.
     pub fn forget(&self, user: &str, address: &str) {
         let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
         if !pairs.is_empty() {

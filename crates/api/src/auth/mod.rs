@@ -87,7 +87,7 @@ impl Caller {
     /// Requires a right.
     ///
     /// # Errors
-    /// When the caller does not have it.
+    /// Fails if the caller does not have it.
     pub fn must(&self, needs: Right) -> Result<(), AuthError> {
         if self.rights.contains(&needs) { Ok(()) } else { Err(AuthError::Forbidden { needs }) }
     }
@@ -124,7 +124,7 @@ impl Credentials {
     /// Parses the `Authorization` header.
     ///
     /// # Errors
-    /// When the header is missing, repeated, or neither Basic nor Bearer.
+    /// Fails if the header is missing, repeated, or neither Basic nor Bearer.
     pub fn from_headers(headers: &HeaderMap) -> Result<Credentials, AuthError> {
         let mut values = headers.get_all(AUTHORIZATION).iter();
         let value = values.next().ok_or(AuthError::Anonymous)?;
@@ -148,7 +148,7 @@ impl Credentials {
     }
 }
 
-/// Authenticates the requests of a node.
+/// Authenticates the requests that a node receives.
 pub struct Access {
     replica: Replica,
     hasher: password::Hasher,
@@ -172,10 +172,10 @@ impl Access {
         }
     }
 
-    /// Writes to the log which tokens this node has seen since the last call.
+    /// Records in the replicated log which tokens were used on this node since the last call.
     ///
     /// # Errors
-    /// When the cluster does not accept writes. The next call tries again.
+    /// Fails if the cluster does not accept writes. The next call tries again.
     pub async fn record_token_use(&self, deadline: Instant) -> Result<(), Unavailable> {
         self.uses.record(&self.replica, deadline).await
     }
@@ -183,7 +183,7 @@ impl Access {
     /// Hashes a new password, in the same queue as all password checks.
     ///
     /// # Errors
-    /// When the queue is full.
+    /// Fails if the queue is full.
     pub async fn hash(&self, password: String) -> Result<Name, AuthError> {
         self.hasher.hash(password).await
     }
@@ -191,7 +191,7 @@ impl Access {
     /// Authenticates credentials against `state`. For a linearizable result, pass the state of a linearizable read.
     ///
     /// # Errors
-    /// When the credential is not valid.
+    /// Fails if the credential is not valid.
     pub async fn authenticate(
         &self,
         credentials: &Credentials,
@@ -314,7 +314,8 @@ struct Origin<'a> {
     state: &'a State,
 }
 
-/// Returns a counter that increases each time the user is unlocked. It tells every node to reset its local failures.
+/// Returns a counter that increases each time the user is unlocked. When it changes, every node resets its local
+/// failure count.
 fn unlocked(state: &State, user: &str) -> Option<u64> {
     state.accounts.locks.unlocked().get(user).copied()
 }
@@ -333,7 +334,8 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     };
     let credential = Credential::Token { id: token.id, version: token.version };
     let seat = seat_token::seat_of(state, credential);
-    // The local clock must not expire a leased seat's token: an outage extends the lease, so only the log can end it.
+    // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only the log can
+    // end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
     if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
         return Err(if token.kind == TokenKind::Seat {

@@ -23,7 +23,7 @@ const HASH_THREADS: usize = 2;
 /// Maximum number of queued hashes; further requests fail as busy. This is a quarter of the connection limit per
 /// address. At 25 ms per hash on two threads, the last one waits 3 s, well within the request deadline.
 const MAX_QUEUED: usize = 256;
-/// Maximum wait for a hash on an overloaded machine. It equals the request timeout.
+/// Maximum time to wait for a hash on an overloaded machine. This equals the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 /// The nice value of the hashing threads. First logins must not slow down requests with a token or a recently verified
 /// password.
@@ -49,7 +49,7 @@ pub enum PasswordError {
 /// Validates a new password.
 ///
 /// # Errors
-/// When it is too short or too long.
+/// Fails if the password is too short or too long.
 pub const fn check(password: &str) -> Result<(), PasswordError> {
     match password.len() {
         MIN_PASSWORD_BYTES..=MAX_PASSWORD_BYTES => Ok(()),
@@ -60,7 +60,7 @@ pub const fn check(password: &str) -> Result<(), PasswordError> {
 /// Hashes a password to a PHC string. This takes tens of milliseconds of CPU time.
 ///
 /// # Errors
-/// When the system cannot provide random bytes or memory.
+/// Fails if the system cannot provide random bytes or memory.
 pub fn hash(password: &str) -> Result<String, PasswordError> {
     argon2().hash_password(password.as_bytes()).map(|hash| hash.to_string()).map_err(PasswordError::Hash)
 }
@@ -133,7 +133,8 @@ impl Hasher {
         })
     }
 
-    /// Verifies a password. For an unknown user `hash` is `None`, and a dummy hash is checked so that the time is the same.
+    /// Verifies a password. For an unknown user `hash` is `None`, and a dummy hash is checked so that the check takes
+    /// equally long.
     ///
     /// `before` runs when the job leaves the queue and may reject it. `wrong` runs after a mismatch, before the next job
     /// starts. Together they let a lockout stop a burst of guesses that is already queued.

@@ -19,7 +19,7 @@ const MAX_GENERATION_SIZE: usize = 8_192;
 
 /// An HMAC of the user name, the stored password hash and the submitted password.
 pub(super) type CacheKey = [u8; 32];
-/// Running checks by their cache key.
+/// The checks in progress, by cache key.
 type Running = Mutex<HashMap<CacheKey, Arc<OnceCell<bool>>>>;
 
 pub(super) struct PasswordCache {
@@ -99,7 +99,8 @@ impl Drop for SharedCheck<'_> {
     /// The last request removes the check, whether or not there is a result.
     fn drop(&mut self) {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        // Drop the reference under the lock. Otherwise two requests that end together could each see the other's.
+        // Drop the reference under the lock. Otherwise two requests that end together could each see the other's
+        // reference.
         let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
         if is_last {
             running.remove(&self.key);

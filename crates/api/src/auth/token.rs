@@ -1,4 +1,4 @@
-//! Tokens: 256 random bits, shown once; only their hash is stored.
+//! API tokens. A token consists of 256 random bits and is shown only once. Only its hash is stored.
 
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
@@ -8,24 +8,25 @@ use quartermaster_replica::Unavailable;
 
 /// The prefix of every token, which lets secret scanners recognize a leaked one.
 pub const PREFIX: &str = "qm_";
-/// The length of the random bits in base64.
+/// The length of a token's random part in base64.
 const RANDOM_CHARS: usize = 43;
 
 /// Generates a token and returns it with its hash.
 ///
 /// # Errors
-/// When the system cannot provide random bytes.
+/// Fails if the system cannot provide random bytes.
 pub fn fresh() -> Result<(String, Hash), Unavailable> {
     fresh_before_step(0)
 }
 
-/// Like [`fresh`], for when cluster time lags the clocks by a pending step of `step_ms`.
+/// Like [`fresh`], but for use while cluster time is `step_ms` behind the nodes' clocks and is about to be stepped
+/// forward.
 ///
 /// Expiry is in cluster time, so a node that checks its own clock would see the token as already expired. The step is
 /// therefore appended to the token, where every node can read it and the hash protects it.
 ///
 /// # Errors
-/// When the system cannot provide random bytes.
+/// Fails if the system cannot provide random bytes.
 pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), Unavailable> {
     let mut bits = [0_u8; 32];
     SystemRandom::new()

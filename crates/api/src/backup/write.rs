@@ -15,7 +15,7 @@ use super::{FILES, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, he
 /// Writes the database in `dir` as a backup. `head.bytes` is set here.
 ///
 /// # Errors
-/// When a file cannot be read, or `to` cannot be written.
+/// Fails if a file cannot be read, or `to` cannot be written.
 pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io::Result<()> {
     let mut files = Vec::new();
     for file in fs::read_dir(dir)? {

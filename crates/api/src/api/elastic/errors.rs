@@ -1,4 +1,5 @@
-//! Errors in the product's format: `{"error":{"root_cause":[…],"type","reason"},"status"}`. No match has a `_` arm.
+//! Errors in Elasticsearch's format: `{"error":{"root_cause":[…],"type","reason"},"status"}`. All matches are
+//! exhaustive, so every new error must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,4 +1,4 @@
-//! A license in the product's format: the members of version 5, never the signature.
+//! Renders a license in Elasticsearch's format, with the fields of license version 5 but without the signature.
 
 use chrono::{DateTime, SecondsFormat};
 use quartermaster_core::domain::license::in_force::{self, Mode};

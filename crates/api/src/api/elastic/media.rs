@@ -1,5 +1,5 @@
-//! Media types: plain JSON, and the product's own type, which names the client's version. This is a version 9 server,
-//! which supports versions 9 and 8.
+//! Media types: plain JSON, and Elasticsearch's vendor type, which includes the client's version. Like an Elasticsearch
+//! 9 server, this dialect supports clients of versions 8 and 9.
 
 use hyper::header::{ACCEPT, CONTENT_TYPE};
 

@@ -1,4 +1,4 @@
-//! Elasticsearch's license API, as a version 9 server implements it: one signed license in force, a basic license that
+//! Elasticsearch's license API, as a version 9 server implements it: one active signed license, a basic license that
 //! never expires, and one trial. `docs/dialects/elastic.md` describes the wire format and the deviations.
 
 mod errors;

@@ -1,4 +1,4 @@
-//! Query parameters as Elasticsearch reads them: each path has its own, and unknown ones are refused.
+//! Parses query parameters as Elasticsearch does: each path accepts its own set, and unknown parameters are rejected.
 
 use std::time::Duration;
 

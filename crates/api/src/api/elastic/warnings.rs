@@ -1,4 +1,4 @@
-//! The features that are lost when one license type replaces another, by the product's names.
+//! Lists the features that are lost when one license type replaces another, using Elasticsearch's feature names.
 
 use quartermaster_core::domain::license::in_force::{Mode, mode_of};
 

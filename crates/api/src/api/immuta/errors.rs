@@ -1,5 +1,5 @@
-//! Errors in the format of Boom, the hapi server's error library: `{"statusCode", "error", "message"}`. No match has a
-//! `_` arm.
+//! Errors in the format of Boom, the hapi server's error library: `{"statusCode", "error", "message"}`. All matches are
+//! exhaustive, so every new error must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

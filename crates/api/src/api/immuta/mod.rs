@@ -1,6 +1,6 @@
 //! Immuta's admin API for licenses, as documented for version 2023.2, and the login endpoints that its clients use.
 //!
-//! `docs/dialects/immuta.md` has a row for each route, which a test checks, and the differences from the product.
+//! `docs/dialects/immuta.md` lists every route and the differences from Immuta. A test keeps that list in sync.
 
 mod errors;
 mod handlers;

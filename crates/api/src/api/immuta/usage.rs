@@ -1,4 +1,4 @@
-//! The product's summary of license use: the users, page by page, with totals over all of them.
+//! Immuta's license usage summary: a paginated list of users, with totals across all pages.
 
 use quartermaster_core::domain::account::MAX_USERS;
 use quartermaster_core::domain::account::license::is_licensed;

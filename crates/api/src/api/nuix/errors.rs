@@ -1,6 +1,6 @@
 //! Errors in the service's format: `serverId`, `userMessage`, `developerMessage`, `errorCode`, `additionalInfo`.
 //!
-//! No match has a `_` arm, except for refusals that all dialects report alike.
+//! All matches are exhaustive, except for refusals that every dialect reports the same way.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

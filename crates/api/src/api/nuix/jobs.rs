@@ -1,4 +1,5 @@
-//! Nuix functions, which are jobs that keep a session open. The product's functions work on cases; ours only take time.
+//! Nuix functions, which are jobs that keep a session open. In Nuix they process cases, whereas here they only run for
+//! a given time.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;

@@ -1,7 +1,7 @@
 //! The licensing part of the Nuix RESTful Service, as documented: license types, login (which checks out a seat), logout
 //! (which returns it), and the functions that keep a session open.
 //!
-//! `docs/dialects/nuix.md` has a row for each route, which a test checks, and the differences from the product.
+//! `docs/dialects/nuix.md` lists every route and the differences from Nuix. A test keeps that list in sync.
 
 mod errors;
 mod handlers;

@@ -1,4 +1,5 @@
-//! Errors in the product's format: `{"error_code","description","message"}`. No match has a `_` arm.
+//! Errors in Redis Enterprise's format: `{"error_code","description","message"}`. All matches are exhaustive, so every
+//! new error must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,4 +1,4 @@
-//! The gauges that the product's dashboards read, under the names of both of its exporters.
+//! The gauges that Redis Enterprise dashboards use, under the names from both of the product's exporters.
 
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::in_force;

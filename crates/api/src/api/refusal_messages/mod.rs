@@ -1,9 +1,9 @@
 //! The status, message and hints of every refusal, shared by all dialects, the console and the command line.
 //!
 //! [`describe`] is the only table of these texts. It is keyed by the public form of a refusal, so that a client can
-//! also look up the response of a node of another version. No match has a `_` arm: a new refusal does not compile
-//! until it has a code and a message. A dialect has its own error format, and overrides the status or the message
-//! where its vendor's product differs.
+//! also look up a response from a node that runs a different version. All matches are exhaustive, so a new refusal does
+//! not compile until it has a code and a message. A dialect has its own error format, and overrides the status or the
+//! message where its vendor's product differs.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

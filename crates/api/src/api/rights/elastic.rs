@@ -1,4 +1,4 @@
-//! Elasticsearch: the cluster privileges that the actions under `_license` require, and built-in roles.
+//! Elasticsearch's built-in roles, and the cluster privileges that the `_license` endpoints require.
 
 use quartermaster_core::domain::account::user::Right::{
     InstallLicenses, ManageCluster, ManageUsers, ReadMetrics, View,

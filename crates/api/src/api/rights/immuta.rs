@@ -1,5 +1,5 @@
-//! Immuta: permissions. Its documentation requires `APPLICATION_ADMIN` on every path under `/admin/license`. Here,
-//! users who may only view licenses in the other dialects may view them there, too.
+//! Immuta's permissions. Immuta documents `APPLICATION_ADMIN` as required for every path under `/admin/license`.
+//! Quartermaster also allows read access for users who may view licenses in the other dialects.
 
 use quartermaster_core::domain::account::user::Right::{InstallLicenses, ManageUsers, ReadJournal};
 

@@ -1,4 +1,4 @@
-//! Nuix: there is no public list of permissions, so the operations of its service are listed instead.
+//! Nuix does not publish a list of permissions, so this module lists the operations of its service instead.
 
 use quartermaster_core::domain::account::user::Right::{ManageSeats, TakeSeats};
 

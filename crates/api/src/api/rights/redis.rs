@@ -1,4 +1,4 @@
-//! Redis Enterprise: its documented permissions, and the roles that have them.
+//! Redis Enterprise's documented permissions, and the roles that have them.
 
 use quartermaster_core::domain::account::user::Right::{InstallLicenses, ManageCluster, ManageUsers, View};
 

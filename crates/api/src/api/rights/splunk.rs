@@ -1,4 +1,4 @@
-//! Splunk: the capabilities that its licenser endpoints and account pages require.
+//! The capabilities that Splunk's licenser and account endpoints require.
 
 use quartermaster_core::domain::account::user::Right::{
     EditPools, InstallLicenses, ManageCluster, ManageUsers, ReadJournal, View,

@@ -1,6 +1,7 @@
-//! Errors in the dialect's two formats: `<response><messages><msg>` or `{"messages":[…]}`. No match has a `_` arm.
+//! Errors in the dialect's two formats: `<response><messages><msg>` or `{"messages":[…]}`. All matches are exhaustive,
+//! so every new error must be handled here.
 //!
-//! Texts are the vendor's own where they are known, because clients search for them.
+//! Messages use the vendor's wording where it is known, because clients match on it.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,5 +1,5 @@
 //! The arguments of a request, from the query and the form. A body is read as a form even with a missing or wrong
-//! Content-Type, since real clients send those; only `multipart/` is refused.
+//! Content-Type, since real clients send those; only `multipart/` is rejected.
 
 use bytes::Bytes;
 use hyper::Method;
@@ -107,7 +107,7 @@ impl Args {
     /// The format that the arguments ask for.
     ///
     /// # Errors
-    /// When there is no such format.
+    /// Fails if there is no such format.
     pub(super) fn mode(&self) -> Result<Mode, ApiError> {
         match self.one("output_mode")? {
             None => Ok(Mode::Xml),
@@ -120,7 +120,7 @@ impl Args {
     /// The value of an argument that may be given once.
     ///
     /// # Errors
-    /// When it is given more than once.
+    /// Fails if it is given more than once.
     pub(super) fn one(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let mut values = self.all(name);
         let first = values.next();
@@ -138,7 +138,7 @@ impl Args {
     /// The value of a Boolean argument.
     ///
     /// # Errors
-    /// When it is not a Boolean.
+    /// Fails if it is not a Boolean.
     pub(super) fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
         let Some(value) = self.one(name)? else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
@@ -178,7 +178,7 @@ impl Args {
     /// An argument that has an old and a new name.
     ///
     /// # Errors
-    /// When both are given, with different values.
+    /// Fails if both are given, with different values.
     pub(super) fn either(&self, old: &str, new: &str) -> Result<Option<&str>, ApiError> {
         match (self.one(old)?, self.one(new)?) {
             (Some(one), Some(other)) if one != other => {

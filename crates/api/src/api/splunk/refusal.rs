@@ -1,5 +1,5 @@
-//! Splunk's statuses and messages for refusals, where they differ from the shared ones. No match has a `_` arm, so a new
-//! refusal does not compile until it is handled here.
+//! Splunk's statuses and messages for refusals, where they differ from the shared ones. All matches are exhaustive, so
+//! a new refusal does not compile until it is handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

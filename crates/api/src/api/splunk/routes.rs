@@ -252,7 +252,7 @@ pub(super) fn endpoint(route: &'static Route) -> &'static Endpoint {
 /// but the URL. A `+` is a space, because clients encode names that way.
 ///
 /// # Errors
-/// When the decoded path is not UTF-8.
+/// Fails if the decoded path is not UTF-8.
 pub(super) fn path(head: &Head) -> Result<Vec<String>, BadRequest> {
     let mut segments = head.path_with_blanks().ok_or(BadRequest::NotUtf8)?;
     if segments.len() > 2 && segments[0] == "servicesNS" {

@@ -1,5 +1,5 @@
-//! Finds days for which rules before version 7 recorded a different quota than the licenses granted. The recorded values
-//! are left unchanged, and the report lists the differences.
+//! Finds days for which rules versions before 7 recorded a different quota than the licenses granted. The recorded
+//! values are left unchanged, and the report lists the differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Corrections {
                 self.removed_today.extend(kept);
             }
             Event::DayClosed(closed) => {
-                // Before rules 7, a new time zone moved the day's end without an audit record.
+                // Before rules version 7, a new time zone moved the day's end without an audit record.
                 let moved = closed.calendar.late_days().filter(|(day, ..)| *day == closed.day).map(|(.., ends)| ends);
                 let open = (closed.day, state.calendar.starts[0], moved.fold(state.calendar.ends, Moment::max));
                 let skipped = closed.calendar.late_days().filter(|(day, ..)| *day > closed.day);

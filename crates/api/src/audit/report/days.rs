@@ -115,7 +115,8 @@ pub(super) struct Days {
     /// The days that the state has at the report's position, with all late reports so far.
     retained: Map<Day, DayTotals>,
     period: Period,
-    /// The seats held at the start of the open day, if it began before rules 7. Since then the state tracks this itself.
+    /// The seats held at the start of the current day, if it began before rules version 7. Since then the state tracks
+    /// this itself.
     carried: Map<Name, Tally>,
     /// The last record that closed a day.
     closed_by: u64,
@@ -190,7 +191,8 @@ impl Days {
         }
     }
 
-    /// Counts clients who left the queue before the open day against the day on which they waited, as the state does.
+    /// Counts clients who left the queue before the current day against the day on which they waited, as the state
+    /// does.
     fn count_unserved(&mut self, state: &State, ids: &[u64]) {
         let Some(facts) = self.period.days.values_mut().next_back() else { return };
         for entry in ids.iter().filter_map(|id| state.seats.queue_entries.get(id)) {
@@ -262,7 +264,7 @@ impl Days {
         }
     }
 
-    /// Adds the open day and the newest late reports. `state` is the one after the last record.
+    /// Adds the current day and the newest late reports. `state` is the one after the last record.
     pub(super) fn finish(mut self, state: &State, scope: &Scope) -> Period {
         let today = state.calendar.today;
         self.close(state, self.retained.get(&today).map_or(0, |totals| totals.bytes));

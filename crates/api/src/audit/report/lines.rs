@@ -1,5 +1,6 @@
 //! Report files with one line per record, which can be of any size. The signature comes first in the archive and needs
-//! their hashes, so they are generated twice: once to hash them and once to send them. Only one bit per record is kept.
+//! their hashes, so they are generated twice: once to hash them and once to send them. Only one bit per record is kept
+//! in memory.
 
 use quartermaster_core::codec::sha256::Hasher;
 use quartermaster_core::domain::record::Stored;
@@ -40,7 +41,7 @@ impl Lines {
     /// Generates the lines for the next audit records. Records after the last one are ignored.
     ///
     /// # Errors
-    /// When a record is missing or cannot be read.
+    /// Fails if a record is missing or cannot be read.
     pub fn write(&mut self, records: &[Stored]) -> Result<String, VerifyError> {
         let records = &records[..records.partition_point(|stored| stored.seq <= self.last)];
         self.after = records.last().ok_or_else(|| invalid(format!("record {} is missing", self.last)))?.seq;

@@ -47,7 +47,7 @@ impl Verified {
     /// Checks that the report comes from the same journal as a signed position that was passed to [`verify_stream`].
     ///
     /// # Errors
-    /// When the journals differ, or the position is outside the report's excerpt.
+    /// Fails if the journals differ, or the position is outside the report's excerpt.
     pub fn compare(&self, position: &Position) -> Result<(), VerifyError> {
         let (start, end) = self.covers;
         let seq = position.seq;
@@ -72,7 +72,7 @@ pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, VerifyError> {
 /// does not depend on the number of records.
 ///
 /// # Errors
-/// When the file is not a report, was modified, or contradicts its own records.
+/// Fails if the file is not a report, was modified, or contradicts its own records.
 pub fn verify_stream(
     source: impl Read + Seek,
     authority: &str,

@@ -1,4 +1,4 @@
-//! Searches the audit records after a record for later changes to its subjects.
+//! Searches later audit records for changes to a record's subjects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Reads usage reports from plain JSON in one pass, directly into a report batch. Reading JSON with serde was a tenth
-//! of a batch's cost. Anything that is not plain (an escape, a fraction, an unknown or repeated field, or one of
-//! another type) is left to serde, which reads it or reports what is wrong with it.
+//! Reads usage reports from plain JSON in one pass, directly into a report batch. Parsing with serde would account for
+//! a tenth of the cost of a batch. Anything unusual (an escape, a fraction, or a field that is unknown, repeated or of
+//! the wrong type) falls back to serde, which either parses it or reports the error.
 
 use quartermaster_core::domain::slave::{MAX_REPORTS_PER_INTENT, MAX_ROWS_PER_REPORT};
 use quartermaster_core::domain::usage::batch::{BatchWriter, ReportBatch};

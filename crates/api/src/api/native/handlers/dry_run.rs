@@ -1,4 +1,4 @@
-//! Adds the list of changes and the replay to the response of a dry run, by comparing the states before and after it.
+//! Compares the states before and after a dry run, and adds the changes and the replay results to the response.
 
 use std::sync::Arc;
 

@@ -22,8 +22,8 @@ use crate::api::request::Head;
 use crate::api::request_metrics::RequestMetrics;
 use crate::api::response::Response;
 
-/// A client sends this header to request the members' URLs, which are returned in a response header of the same name,
-/// along with the headers below.
+/// A client sends this header to request the members' URLs. The response returns them in a header of the same name, and
+/// also includes the headers below.
 const NODES: &str = "quartermaster-nodes";
 /// The cluster's id.
 const CLUSTER: &str = "quartermaster-cluster";
@@ -60,7 +60,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
 /// until a backup contains them, and resends them to a cluster that was restored without them.
 async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nodes: &str) -> Result {
     let interval_ms = call.view().state.settings.report_interval_ms;
-    // An empty request asks whether the cluster was restored, which a stale node might not know.
+    // An agent sends an empty request to check whether the cluster was restored, which a stale node could miss.
     let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
     let response = submit(call, reports, body, |results, next| {
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })

@@ -1,4 +1,4 @@
-//! Handlers for user groups and for the rights of users.
+//! Handlers for user groups and user permissions.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Converts journal events to their API form. No match has a `_` arm, so a new event must be added here.
+//! Converts journal events to their API form. All matches are exhaustive, so every new event must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,5 +1,5 @@
-//! Converts journal records to their API form, without secrets: passwords and tokens are omitted, and a license's text is
-//! replaced by its hash. No match has a `_` arm.
+//! Converts journal records to their API form, without secrets: passwords and tokens are omitted, and a license's text
+//! is replaced by its hash. All matches are exhaustive, so every new variant must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

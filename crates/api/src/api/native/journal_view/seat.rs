@@ -1,4 +1,5 @@
-//! Converts seat events to their API form. Tokens appear only as ids. No match has a `_` arm.
+//! Converts seat events to their API form. Tokens appear only as ids. All matches are exhaustive, so every new event
+//! must be handled here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

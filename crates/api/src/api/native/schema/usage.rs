@@ -1,4 +1,4 @@
-//! Usage reports, and the quick form of their results.
+//! Usage reports, and a form of their results that is cheap to serialize.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! The `search` argument, which filters the entries of a list.
 //!
-//! `foo` matches in any field, `field=value` in that one; both ignore case, and `*` matches any text. All terms must
-//! match. `OR` separates alternatives, and `NOT` negates the next term. The vendor's full grammar is not public.
+//! `foo` matches any field, and `field=value` matches only the named field. Both ignore case, and `*` matches any text.
+//! All terms must match. `OR` separates alternatives, and `NOT` negates the next term. The vendor's full grammar is not
+//! public.
 
 use crate::api::error::ApiError;
 use crate::api::splunk::params::{truncate, wrong};
@@ -36,7 +37,7 @@ impl Search {
     /// Parses a search.
     ///
     /// # Errors
-    /// When it is too long, a quotation does not end, or `OR` or `NOT` lacks a term.
+    /// Fails if it is too long, a quotation does not end, or `OR` or `NOT` lacks a term.
     pub(in crate::api::splunk) fn parse(text: &str) -> Result<Search, ApiError> {
         if text.chars().count() > MAX_SEARCH_CHARS {
             return Err(wrong(format!("search can have at most {MAX_SEARCH_CHARS} characters.")));

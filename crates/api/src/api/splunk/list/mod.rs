@@ -1,7 +1,7 @@
 //! Lists of entries. The first pass over the rows counts them and checks their order; the second writes them.
 //!
-//! If the requested order is not that of the state, there are as many passes as needed, and each keeps and writes a
-//! limited number of rows. Memory is thus bounded by the page, never by the length of the list.
+//! If the requested order differs from the stored order, the list is sorted in several passes, each of which buffers
+//! and writes a limited number of rows. Memory use therefore depends on the page size, not on the length of the list.
 
 pub(super) mod filter;
 pub(super) mod query;

@@ -1,5 +1,5 @@
-//! Iterates over the rows of each collection in state order. Rows are converted to entries one at a time, so a list of a
-//! million slaves is never held in memory.
+//! Iterates over the rows of each collection in their stored order. Rows are converted to entries one at a time, so a
+//! list of a million slaves is never held in memory.
 
 use std::ops::Bound;
 use std::sync::Arc;
