@@ -1,4 +1,4 @@
-//! The agent's main loops: one measures and one reports. Both can also run just once.
+//! The agent's main loops, one for measuring and one for reporting. Each can also be run for a single iteration.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The examples in the help of `license`, and the claims that `license sign` accepts.
+//! Help text for `license`: examples, and the claims that `license sign` accepts.
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -1,4 +1,4 @@
-//! A response that is kept both typed, for the command's logic, and as raw JSON, for tables and `-o json`.
+//! A response in two forms: a typed value for the command's logic, and raw JSON for tables and `-o json`.
 
 use std::ops::Deref;
 

@@ -1,7 +1,7 @@
 //! Corrects the tips that clap prints for an unknown flag.
 //!
-//! clap suggests the flag with the most similar spelling, whatever it does: for `--add-slave` that is `--no-slaves`, which
-//! empties the pool. People paste tips, so a tip must never name a destructive flag.
+//! clap suggests the flag with the most similar spelling, regardless of what it does. For `--add-slave`, it suggests
+//! `--no-slaves`, which empties the pool. People paste tips, so a tip must never name a destructive flag.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 

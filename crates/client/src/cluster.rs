@@ -1,5 +1,5 @@
-//! Identifies the cluster that responded to an agent, and how far its backups reach. A restored cluster has a new id,
-//! and lacks the records that came after its backup.
+//! Identifies the cluster that responded to an agent, and the last record that its backups contain. A restored cluster
+//! has a new id, and lacks the records that came after its backup.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -22,11 +22,12 @@
 //!   applied only once.
 //! * A host name is looked up by the operating system, which may take as long as `ClientConfig::timeout`. After that, the
 //!   process uses the last address whenever a lookup fails or is slow.
-//! * If the nodes ask for a delay (`Retry-After`), the client waits that long before it tries them again.
+//! * If the nodes request a delay (`Retry-After`), the client waits that long before it tries them again.
 //! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
 //!
-//! The next example reports usage as a slave. The sequence makes each report count once: after an error or a crash,
-//! send the same report again with the same sequence. A slave that has lost its sequences begins a new epoch.
+//! The next example reports usage as a slave. The sequence number ensures that each report is counted once: after an
+//! error or a crash, send the same report again with the same sequence number. A slave that has lost track of its
+//! sequence numbers begins a new epoch.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quartermaster_client::ClientError> {
@@ -240,8 +241,8 @@ impl Client {
     /// A client for the nodes of `config`. Does not connect yet.
     ///
     /// # Errors
-    /// If there is no node, an address or the CA certificates are invalid, or credentials would go over plain HTTP to
-    /// another machine.
+    /// Fails if there is no node, an address or the CA certificates are invalid, or credentials would go over plain
+    /// HTTP to another machine.
     pub fn new(config: ClientConfig) -> Result<Client, ClientError> {
         Client::with_proxy(config, None)
     }
@@ -288,7 +289,7 @@ impl Client {
     /// The same client, whose writes carry a reason for the audit trail.
     ///
     /// # Errors
-    /// If the reason has line breaks or other control characters.
+    /// Fails if the reason has line breaks or other control characters.
     pub fn with_reason(self, reason: &str) -> Result<Client, ClientError> {
         let bad = |_control| ClientError::Config("the reason must be a single line of text".to_owned());
         Ok(Client { reason: Some(HeaderValue::from_bytes(reason.as_bytes()).map_err(bad)?), ..self })
@@ -332,7 +333,7 @@ impl Client {
     /// A client with the same settings that uses only `node`.
     ///
     /// # Errors
-    /// If `node` is not a valid address.
+    /// Fails if `node` is not a valid address.
     pub fn only(&self, node: &str) -> Result<Client, ClientError> {
         Ok(self.with_nodes(vec![address(node)?]))
     }
@@ -407,7 +408,7 @@ fn address(node: &str) -> Result<Url, ClientError> {
 /// A node's address as [`Client::nodes`] spells it.
 ///
 /// # Errors
-/// If `node` is not a valid address.
+/// Fails if `node` is not a valid address.
 pub fn url_of(node: &str) -> Result<String, ClientError> {
     Ok(display_url(&address(node)?))
 }
@@ -415,7 +416,7 @@ pub fn url_of(node: &str) -> Result<String, ClientError> {
 /// The host in a node's address, without brackets.
 ///
 /// # Errors
-/// If `node` is not a valid address.
+/// Fails if `node` is not a valid address.
 pub fn host_of(node: &str) -> Result<String, ClientError> {
     Ok(address(node)?.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned())
 }
@@ -423,7 +424,7 @@ pub fn host_of(node: &str) -> Result<String, ClientError> {
 /// The port in a node's address, or that of its scheme.
 ///
 /// # Errors
-/// If `node` is not a valid address.
+/// Fails if `node` is not a valid address.
 pub fn port_of(node: &str) -> Result<u16, ClientError> {
     Ok(address(node)?.port_or_known_default().unwrap_or_default())
 }

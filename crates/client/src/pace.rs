@@ -1,5 +1,5 @@
-//! Schedules usage reports: at the time that the cluster requests after a success, and with exponential backoff after a
-//! failure.
+//! Schedules usage reports. After a success, the next report is sent when the cluster requests it. After a failure,
+//! exponential backoff is used.
 
 use std::time::Duration;
 

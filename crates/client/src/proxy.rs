@@ -17,7 +17,7 @@ impl Proxy {
     /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`.
     ///
     /// # Errors
-    /// If `url` does not have that form.
+    /// Fails if `url` does not have that form.
     pub fn new(url: &str) -> Result<Proxy, ClientError> {
         // The URL may contain a password, so errors do not quote it.
         let invalid = |why: &str| ClientError::Config(format!("invalid proxy: {why}; use http://HOST:PORT"));
@@ -36,7 +36,7 @@ impl Proxy {
     /// Returns the proxy in the form that reqwest takes.
     ///
     /// # Errors
-    /// If reqwest rejects the URL.
+    /// Fails if reqwest rejects the URL.
     #[doc(hidden)]
     pub fn to_reqwest(&self) -> Result<reqwest::Proxy, ClientError> {
         let proxy = reqwest::Proxy::https(self.0.clone());

@@ -1,4 +1,4 @@
-//! Turns the path of a watch into an absolute one without `..`.
+//! Converts a watched path to an absolute path without `..` components.
 //!
 //! That path identifies the watch in the agent's state and names its files in reports, so it must not depend on the
 //! directory in which the agent was started.

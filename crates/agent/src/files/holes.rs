@@ -1,5 +1,5 @@
 //! Distinguishes a file's data from its holes. A hole appears when a program writes beyond the end of a file, for
-//! example after its log was truncated and it does not use append mode. Nobody wrote those bytes, so they do not count.
+//! example when its log is truncated and was not opened in append mode. Nobody wrote those bytes, so they do not count.
 //!
 //! The file system reports data ranges in whole blocks. Within the first and last block, and on file systems without
 //! hole support, a long run of NUL bytes next to the data is treated as a hole.

@@ -44,7 +44,7 @@ pub(crate) struct Meter {
     /// True once a cluster has identified itself to this process.
     pub(crate) has_answer: bool,
     pub(crate) resending: Option<Resending>,
-    /// Reports that are sent without their time, so that they count for the open day.
+    /// Reports that are sent without their time, so that they count for the current day.
     pub(crate) redated_reports: BTreeSet<(String, String, u64)>,
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,

@@ -1,5 +1,5 @@
-//! Resends kept reports after the cluster was restored from a backup and has lost its newest reports. A report that
-//! the cluster still has is recognized as a `duplicate`, so it counts only once.
+//! Resends retained reports after the cluster has been restored from a backup and has lost its newest reports. A report
+//! that the cluster still has is recognized as a `duplicate`, so it counts only once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -1,4 +1,4 @@
-//! Searches nearby directories for a file that no watch matches any more. Each directory is read once per scan.
+//! Searches nearby directories for a file that no watch matches anymore. Each directory is read once per scan.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

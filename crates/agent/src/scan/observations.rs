@@ -1,5 +1,6 @@
-//! Remembers each file's metadata between scans, so that unchanged files are not read again. The metadata must be equal
-//! in two scans, because timestamps may be too coarse to show a change right after the first one.
+//! Remembers each file's metadata between scans, so that unchanged files are not read again. A file is only skipped
+//! once its metadata is identical in two scans, because timestamps may be too coarse to reveal a change made right
+//! after the first scan.
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;

@@ -1,4 +1,4 @@
-//! Finds the files that match the patterns of the watches.
+//! Finds the files that match the watch patterns.
 //!
 //! Symbolic links to files are followed. Links to directories are not, because they could form a cycle, unless a
 //! pattern names them. A file with several names counts once, under the name found first.

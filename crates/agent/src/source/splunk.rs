@@ -1,4 +1,4 @@
-//! Reads a Splunk license manager's licenses, and today's volume of its active stacks and their pools.
+//! Reads a Splunk license manager's licenses, and today's usage for its active stacks and their pools.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
 //! Stores reports that the cluster has counted but that no backup covers yet. A cluster that is restored from its last
-//! backup has lost them, and the agent sends them again.
+//! backup loses these reports, so the agent sends them again.
 //!
 //! The reports are stored in segment files, with one frame appended per response. Segments are deleted whole, oldest
 //! first, when a backup covers them, when they are too old to count on their day, or when pending reports need the
-//! space. The files are only read after a restore, and to learn what the first and last segment cover.
+//! space. The files are only read after a restore, and to learn what the first and last segments cover.
 
 use std::collections::VecDeque;
 use std::io;

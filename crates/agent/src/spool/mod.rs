@@ -1,5 +1,6 @@
-//! The agent's state on disk: one file of frames. The first frame holds the whole state, each further one a group of
-//! steps. Since all steps of a frame are written in one sync, offsets, reports and acknowledgements stay consistent.
+//! The agent's state on disk: one file of frames. The first frame holds the whole state, and each later frame holds a
+//! group of steps. Since all steps of a frame are written in one sync, offsets, reports and acknowledgements stay
+//! consistent.
 //!
 //! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame, at the
 //! end; it is ignored. Any other error means that the file is damaged and the state is lost.

@@ -1,4 +1,5 @@
-//! The load generator: keeps a number of connections busy for a time, and measures throughput, latency and CPU time.
+//! The load generator: keeps a number of connections busy for a given duration, and measures throughput, latency and
+//! CPU time.
 //!
 //! It sends the same load to Quartermaster and to etcd with the same loop, sockets and clock, so that its own overhead
 //! is equal for both. Each keep-alive connection carries one prebuilt request at a time; gRPC calls may share a

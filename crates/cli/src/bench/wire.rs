@@ -1,5 +1,5 @@
-//! A minimal HTTP/1.1 client on one keep-alive connection. It sends prepared bytes and reads status and body, with a
-//! content length or in chunks.
+//! A minimal HTTP/1.1 client on one keep-alive connection. It sends prepared bytes and reads the status and the body,
+//! which may be fixed-length or chunked.
 
 use std::sync::Arc;
 

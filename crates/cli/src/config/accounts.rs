@@ -1,4 +1,4 @@
-//! The steps for roles, users and user groups.
+//! Plans the changes to roles, users and user groups.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The format of a configuration file, and the line numbers of errors in it. Absent keys are left unchanged.
+//! Defines the configuration file format and maps errors to line numbers. Settings that the file omits are left
+//! unchanged.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

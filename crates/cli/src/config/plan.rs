@@ -1,5 +1,5 @@
-//! Computes the steps from the cluster's current configuration to the one in the file. They depend on nothing else, so
-//! if a run stops at any step, the next plan finishes the work.
+//! Computes the steps from the cluster's current configuration to the one in the file. The steps depend only on those
+//! two inputs, so if a run stops at any step, the next plan finishes the work.
 
 use quartermaster_api::api::refusal_messages;
 use quartermaster_core::domain::refusal::Refusal;

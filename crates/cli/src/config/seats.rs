@@ -1,4 +1,4 @@
-//! The steps for the rules and reservations of seat types.
+//! Plans the changes to seat rules and reservations.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! One write of a plan, with the fields that it changes.
+//! A step in a plan: a single write and the fields that it changes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Signal handling for the commands that hold a seat, and must return it before they exit.
+//! Signal handling for commands that hold a seat and must return it before they exit.
 
 use std::future::poll_fn;
 use std::task::Poll;

@@ -1,4 +1,4 @@
-//! Checks out a seat with a full lease. On failure, it leaves neither a seat nor a queue entry behind.
+//! Checks out a seat with a full lease. On failure, no seat or queue entry is left behind.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Renews a seat, and tracks on the local clock how long the seat is certain to be held.
+//! Renews a seat, and uses the local clock to track how long the seat is guaranteed to be held.
 
 use std::pin::pin;
 use std::time::{Duration, SystemTime};

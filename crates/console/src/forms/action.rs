@@ -1,4 +1,4 @@
-//! Actions. Each is a form that results in one API request.
+//! Console actions. An action is a form that results in one API request.
 
 use hyper::Method;
 use quartermaster_api::api::Needs;

@@ -14,7 +14,7 @@ pub(super) const ACTION: &str = "create-token";
 pub(super) const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";
 
-/// Before rules 8 there are no restricted tokens, and no password is asked for.
+/// Before rules version 8 there are no restricted tokens, and no password is asked for.
 pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {
     visit.rules.has_restricted_tokens() && values.get(UNRESTRICTED) == "true"
 }

@@ -1,4 +1,4 @@
-//! Settings: what holds for the whole cluster?
+//! The Settings screen, which shows the cluster-wide settings.
 
 use quartermaster_api::api::native::default_settings;
 use quartermaster_core::domain::cluster::policy::Policy;

@@ -1,4 +1,4 @@
-//! The table of a day's top users, compared with their usual usage.
+//! The table of a day's top consumers, compared with their typical usage.
 
 use quartermaster_types::api::{Date, UsageTop, UsageTopRow};
 

@@ -1,4 +1,4 @@
-//! Pages, which consist of sections of blocks inside a common frame.
+//! Pages. A page consists of sections inside a common frame, and each section contains blocks.
 
 use std::collections::BTreeMap;
 

@@ -206,7 +206,7 @@ impl Settings {
     /// Reads a TOML file.
     ///
     /// # Errors
-    /// If the file cannot be read, or has an unknown setting.
+    /// Fails if the file cannot be read, or has an unknown setting.
     pub fn read(path: &Path) -> Result<Settings, ConfigError> {
         Settings::parse(path, &read_bounded(path)?)
     }
@@ -271,7 +271,7 @@ impl Settings {
     /// Fills in defaults and validates the settings, for the node in `data_dir`.
     ///
     /// # Errors
-    /// If settings contradict each other, or secrets would be sent without encryption.
+    /// Fails if settings contradict each other, or secrets would be sent without encryption.
     pub fn decide(self, data_dir: PathBuf) -> Result<NodeConfig, ConfigError> {
         let ms = |given: Option<u64>, default: u64| Duration::from_millis(given.unwrap_or(default));
         let config = NodeConfig {

@@ -112,7 +112,7 @@ impl Idle {
         activity.since = Instant::now();
     }
 
-    /// Marks the start of a request. After its end, the next request's head must arrive within `timeout`.
+    /// Marks the start of a request. Once the request ends, the next request's head must arrive within `timeout`.
     pub(super) fn begin(self: &Arc<Self>, timeout: Duration) -> Running {
         let mut activity = self.lock();
         activity.running += 1;
@@ -126,8 +126,8 @@ impl Idle {
         self.lock().running
     }
 
-    /// Waits until the connection has been idle for too long: for `first` before the first request, later for the time
-    /// that the last request allowed.
+    /// Waits until the connection has been idle for too long. The timeout is `first` until the first request arrives.
+    /// After that, it is the timeout set by the most recent request.
     pub(super) async fn wait_until_idle(&self, first: Duration) {
         loop {
             let end = {

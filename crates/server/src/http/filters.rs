@@ -68,7 +68,7 @@ pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
     }
 }
 
-/// Matches a path by its first segment and by whether that is the only one. Unlike `warp::path`, this decodes the
+/// Matches a path by its first segment and by whether it has further segments. Unlike `warp::path`, this decodes the
 /// segment and skips empty ones, as the dialects do: a base URL with a trailing slash produces `//readyz`.
 fn path(matches: fn(&str, bool) -> bool) -> impl Filter<Extract = (), Error = Rejection> + Copy {
     let check = move |path: FullPath| {
@@ -154,7 +154,7 @@ fn to_warp(reply: Response) -> warp::reply::Response {
     response
 }
 
-/// Counts a request in flight until it is dropped.
+/// A guard that counts a request as in flight until the guard is dropped.
 struct InFlight<'a>(&'a ServerState);
 
 impl InFlight<'_> {

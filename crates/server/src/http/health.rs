@@ -1,6 +1,6 @@
 //! Health checks without credentials: `/livez` (the process responds and its replica has not failed), `/readyz` (the
-//! node can serve requests) and `/healthz` (the same). They accept `?verbose` and `?exclude=`; `/readyz/<check>` runs
-//! one check.
+//! node can serve requests) and `/healthz` (an alias for `/readyz`). They accept `?verbose` and `?exclude=`;
+//! `/readyz/<check>` runs one check.
 
 use std::time::Duration;
 

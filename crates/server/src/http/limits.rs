@@ -25,8 +25,8 @@ pub struct Limits {
     pub handshake: Duration,
     /// Timeout for a client that stops reading a response.
     pub stall: Duration,
-    /// Maximum age of a connection. It is then closed gracefully, so that clients see renewed certificates and spread
-    /// over the nodes.
+    /// Maximum age of a connection. Older connections are closed gracefully, so that clients pick up renewed
+    /// certificates and are spread across the nodes.
     pub age: Duration,
     /// Time that running requests get to finish when the node stops.
     pub drain: Duration,
@@ -81,7 +81,7 @@ struct Connections {
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// Counts one connection until it is dropped.
+/// A guard that counts as one connection until it is dropped.
 pub struct ConnectionSlot {
     limiter: ConnectionLimiter,
     address: IpAddr,
@@ -91,7 +91,7 @@ impl ConnectionLimiter {
     /// Counts a new connection from `address`.
     ///
     /// # Errors
-    /// If a limit is reached.
+    /// Fails if a limit is reached.
     pub fn acquire(&self, address: IpAddr, limits: &Limits) -> Result<ConnectionSlot, LimitReached> {
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         if connections.total >= limits.connections {

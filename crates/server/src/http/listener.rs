@@ -40,12 +40,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const MAX_METRICS_CONNECTIONS: usize = 64;
 /// Maximum number of bytes that are read and discarded from a plain HTTP request on the TLS port.
 const MAX_DISCARDED_BYTES: u64 = 64 << 10;
-/// Timeout for responding to such a request.
+/// Timeout for responding to a plain HTTP request on the TLS port.
 const PLAIN_HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of open streams on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 100;
-/// The idle timeout of an HTTP/2 connection, as a multiple of the timeout for a request's head. On HTTP/1 both are
-/// equal, because the wait for the next request counts toward the head's timeout.
+/// The idle timeout of an HTTP/2 connection, as a multiple of the timeout for a request's head. On HTTP/1 the two
+/// timeouts are equal, because the wait for the next request counts toward the head's timeout.
 const IDLE_FACTOR: u32 = 12;
 
 /// A running listener.
@@ -60,7 +60,7 @@ impl Listener {
     /// Binds the address and serves connections on `runtime` until it is stopped.
     ///
     /// # Errors
-    /// If the address cannot be bound.
+    /// Fails if the address cannot be bound.
     pub async fn start(
         state: Arc<ServerState>,
         serves: Serves,
@@ -72,7 +72,7 @@ impl Listener {
         let listener = runtime.spawn(TcpListener::bind(address)).await.map_err(io::Error::other)??;
         let address = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
-        // Batching only helps if all connections share one thread; otherwise each sends its own responses.
+        // Batching only helps if all connections share one thread; otherwise each connection sends its own responses.
         let batcher = state.context.offload.is_some().then(Arc::default);
         let task = runtime.spawn(accept(Accepting { state, serves, tls, stopping, batcher }, listener));
         Ok(Listener { address, task, stop })
@@ -196,7 +196,8 @@ async fn speaks_plain_http(stream: &TcpStream, until: Instant) -> bool {
     matches!(timeout_at(until, stream.peek(&mut first)).await, Ok(Ok(1))) && first[0].is_ascii_uppercase()
 }
 
-/// Tells a plain HTTP client to use HTTPS. A failed handshake would only show it a reset connection.
+/// Tells a plain HTTP client to use HTTPS. Otherwise the handshake would fail, and the client would only see a
+/// connection reset.
 async fn reject_plain_http(mut stream: TcpStream) {
     let text = "this port speaks HTTPS: use https:// in the address\n";
     let response = format!(
@@ -218,7 +219,7 @@ fn protocol(limits: &Limits) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
-        // The connection's idle timeout replaces this timer, see `connection`.
+        // The connection's idle timeout replaces this timer. See the `connection` module.
         .header_read_timeout(None)
         // `max_headers` keeps its default of 100: if it is set, hyper allocates the headers' buffer for each request.
         // `half_close` stays off: with it, hyper does not notice a client that disconnects while it waits for a seat,
@@ -287,7 +288,8 @@ where
     }
 }
 
-/// Turns a response into one for HEAD: keeps its length but drops the body, which hyper would send over HTTP/2.
+/// Converts a response into a HEAD response by dropping the body and keeping the length. Otherwise hyper would send the
+/// body over HTTP/2.
 fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
     if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
         response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
@@ -295,7 +297,7 @@ fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
     response
 }
 
-/// The way in which the server closes a connection.
+/// How the server closes a connection.
 enum End {
     /// Running requests may finish. Used when the connection reaches its maximum age or the listener stops.
     Graceful,

@@ -1,8 +1,8 @@
 //! The HTTP server: listeners, TLS, limits, request dispatch, and the health and metrics endpoints.
 //!
 //! A request passes through [`listener`] (connection limits, TLS, timeouts) and `filters` (dispatch by path), and then
-//! goes to the console or to a dialect in `quartermaster_api`. This module knows neither their routes nor the licensing
-//! rules, and it is the only one that uses warp.
+//! goes to the console or to a dialect in `quartermaster_api`. This module is independent of their routes and of the
+//! licensing rules, and is the only one that uses warp.
 
 mod client_address;
 mod connection;

@@ -10,7 +10,7 @@ use super::connection::Running;
 /// A response body that keeps its connection from counting as idle.
 pub(super) struct ResponseBody<B> {
     body: B,
-    /// Dropped at the end of the body, or with it, which marks the request as finished.
+    /// Marks the request as finished when it is dropped, which happens when the body ends or is itself dropped.
     running: Option<Running>,
 }
 

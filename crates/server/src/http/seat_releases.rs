@@ -15,7 +15,7 @@ const CAUSES: [&str; 3] = ["returned", "lease_ended", "taken_away"];
 /// Sessions that ended, by day, seat type and cause.
 type Sums = BTreeMap<(Day, Name), [u64; CAUSES.len()]>;
 
-/// The sums of the last scrape; `None` before the first one.
+/// The totals from the previous scrape, or `None` before the first scrape.
 #[derive(Default)]
 pub(super) struct SeatReleases(Mutex<Option<Sums>>);
 

@@ -35,7 +35,7 @@ impl Tls {
     /// Reads a certificate chain and its key.
     ///
     /// # Errors
-    /// If a file is missing or invalid.
+    /// Fails if a file is missing or invalid.
     pub fn load(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
         Ok(Tls { config: Arc::new(RwLock::new(config(certificate, key)?)) })
     }
@@ -43,7 +43,7 @@ impl Tls {
     /// Reads the files again; new connections use the new certificate.
     ///
     /// # Errors
-    /// If a file is missing or invalid; the old certificate then stays in use.
+    /// Fails if a file is missing or invalid; the old certificate then stays in use.
     pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
         let fresh = config(certificate, key)?;
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = fresh;

@@ -1,5 +1,5 @@
 //! Batches socket writes: all responses that are ready at the same time are produced first and sent afterwards. A
-//! second thread helps only if many responses wait; sending every batch from there took 25 % more CPU.
+//! second thread helps only if many responses are waiting. Sending every batch from that thread would use 25% more CPU.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,8 +13,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 
-/// Maximum number of bytes of a connection that are queued. A longer response took longer to produce, so it is sent at
-/// once.
+/// Maximum number of queued bytes per connection. Larger responses take longer to produce, so they are sent
+/// immediately.
 const MAX_QUEUED_BYTES: usize = 4 << 10;
 /// Minimum number of queued connections for which waking the helper thread pays off.
 const MIN_QUEUE_FOR_HELPER: usize = 16;
@@ -34,13 +34,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl WriteBatcher {
-    /// Sends queued bytes, forever. Run it on the runtime that serves the connections, where it is scheduled after the
-    /// tasks that are ready.
+    /// Sends queued bytes in an endless loop. Run this on the runtime that serves the connections, so that it is
+    /// scheduled after the tasks that are already runnable.
     pub(super) async fn run(self: Arc<WriteBatcher>) {
         self.send_when(&self.any_waiting).await;
     }
 
-    /// Helps to send when the queue is long, forever. Run it on another thread.
+    /// Helps to send queued bytes whenever the queue is long. This never returns, and should run on a separate thread.
     pub(super) async fn run_helper(self: Arc<WriteBatcher>) {
         self.send_when(&self.many_waiting).await;
     }

@@ -25,7 +25,7 @@ pub enum JoinError {
 /// one reaches the leader. The node can use its ticket again, for example after an interrupted attempt.
 ///
 /// # Errors
-/// If no member accepts the node before `deadline`, or the cluster rejects it.
+/// Fails if no member accepts the node before `deadline`, or the cluster rejects it.
 pub async fn join(
     ticket: &Ticket,
     address: &NodeAddress,

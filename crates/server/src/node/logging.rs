@@ -107,7 +107,7 @@ const REPLICA_ALIASES: &[(&str, &str)] = &[
 /// Starts logging with this filter and format.
 ///
 /// # Errors
-/// If the filter is invalid, or logging has already been started.
+/// Fails if the filter is invalid, or logging has already been started.
 pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
     let (directives, unknown) = directives(filter);
     let filter =

@@ -67,7 +67,7 @@ const METRICS_DRAIN_INTERVAL: Duration = Duration::from_secs(5);
 /// Creates the databases of a new node. `first` creates a new cluster; it is `None` for a node that joins one.
 ///
 /// # Errors
-/// If the databases already exist or cannot be written.
+/// Fails if the databases already exist or cannot be written.
 pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeError> {
     quartermaster_replica::create(data_dir, first).map_err(NodeError::data)
 }
@@ -76,7 +76,7 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
 /// their total number.
 ///
 /// # Errors
-/// If the node is running, a record cannot be read, or a chain does not match.
+/// Fails if the node is running, a record cannot be read, or a chain does not match.
 pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
     NodeFile::read(data_dir)?;
     // The lock file is not created, so that a copy on a read-only disk can be verified.
@@ -87,7 +87,7 @@ pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -
 /// Runs a node until it receives a signal to stop.
 ///
 /// # Errors
-/// If the node cannot start, or fails while it runs.
+/// Fails if the node cannot start, or fails while it runs.
 pub fn run(config: NodeConfig) -> Result<(), NodeError> {
     run_forming(&config, None::<std::future::Ready<_>>)
 }

@@ -1,4 +1,4 @@
-//! Finds the members of a cluster that are still running, before a node continues without them.
+//! Checks which cluster members are still running before a node continues without them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Records the use of tokens at regular intervals, and once more when the node stops.
+//! Records token use at regular intervals, and once more when the node stops.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Makes `cluster init`, `cluster join` and `cluster restore` safe to repeat after a crash or a power failure.
 //!
 //! A marker file exists while one of them fills a data directory, and `node.toml` is written last. A directory with a
-//! marker but without `node.toml` has therefore never served, and the next attempt empties it.
+//! marker but without `node.toml` has therefore never been used to serve requests, and the next attempt empties it.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

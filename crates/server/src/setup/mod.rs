@@ -1,13 +1,13 @@
 //! Creates the data directory of a new node, which either starts a cluster or joins one.
 //!
-//! There are three ways to get there, and they share the steps in this module:
+//! There are three ways to do this, and they share the steps in this module:
 //!
 //! * [`bootstrap`]: `serve --prepared`, from a file that `cluster prepare` wrote.
 //! * [`form`]: `serve --form`, coordinated through a directory that all nodes share.
 //! * The offline commands `cluster init`, `cluster join` and `cluster restore`, which fill an [`EmptyDir`].
 //!
-//! Each of them writes `node.toml` last. A directory without that file has never served, so an interrupted attempt can
-//! safely start over.
+//! Each of them writes `node.toml` last. A directory without that file has never been used to serve requests, so an
+//! interrupted attempt can safely start over.
 
 pub mod bootstrap;
 pub mod dirs;

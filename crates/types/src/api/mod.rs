@@ -1,7 +1,7 @@
 //! The request and response bodies of `/api/v1`.
 //!
-//! Responses can be read from nodes of any version. Fields that older nodes do not send are optional, and unknown
-//! fields, states and events from newer nodes are accepted.
+//! These types can decode responses from nodes of any version. Fields that older nodes do not send are optional, and
+//! unknown fields, states and events from newer nodes are accepted.
 
 #[macro_use]
 mod macros;

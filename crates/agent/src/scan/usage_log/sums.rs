@@ -1,4 +1,4 @@
-//! Sums usage lines by indexer, label and quarter hour, and turns the sums into reports.
+//! Sums usage lines by indexer, label and 15-minute interval, and turns the sums into reports.
 
 use std::collections::{BTreeMap, HashMap};
 
