@@ -20,7 +20,7 @@ impl Call {
     /// checks again with the newest state, because another node may have added the key a moment ago.
     ///
     /// # Errors
-    /// Fails if it is not a valid license for this site, or this node cannot get the newest state.
+    /// Fails if `text` is not a valid license for this site, or this node cannot get the latest state.
     pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
         let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
         let license = match read(&self.view().state.licensing.keys) {

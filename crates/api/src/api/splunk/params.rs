@@ -120,7 +120,7 @@ impl Args {
     /// The value of an argument that may be given once.
     ///
     /// # Errors
-    /// Fails if it is given more than once.
+    /// Fails if the argument is given more than once.
     pub(super) fn one(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let mut values = self.all(name);
         let first = values.next();
@@ -138,7 +138,7 @@ impl Args {
     /// The value of a Boolean argument.
     ///
     /// # Errors
-    /// Fails if it is not a Boolean.
+    /// Fails if the argument is not a boolean.
     pub(super) fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
         let Some(value) = self.one(name)? else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
@@ -178,7 +178,7 @@ impl Args {
     /// An argument that has an old and a new name.
     ///
     /// # Errors
-    /// Fails if both are given, with different values.
+    /// Fails if both arguments are given with different values.
     pub(super) fn either(&self, old: &str, new: &str) -> Result<Option<&str>, ApiError> {
         match (self.one(old)?, self.one(new)?) {
             (Some(one), Some(other)) if one != other => {

@@ -153,8 +153,8 @@ impl Slave {
 /// If a slave is known only by a UUID and its report names exactly one host, uses that host as the slave's label.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // The hosts of a squashed report are not stored in the record, so a replay would not see them. Skip such reports
-    // here to get the same result.
+    // A squashed report has lost its hosts at this point, but the record that a replay reads may still have them. Skip
+    // such reports, so that a replay gives the same result.
     let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
     let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
         return;

@@ -17,7 +17,7 @@ use crate::api::response::Response;
 
 /// Maximum number of reports per intent.
 const MAX_CHUNK_REPORTS: usize = 1_000;
-/// The buffered input is split into lines no later than when it reaches this size.
+/// The buffered input is split into lines when it contains a newline or reaches this size.
 const CHUNK_BYTES: usize = 512 << 10;
 /// Maximum number of buffered result chunks, for clients that send the whole stream before they read the response.
 const MAX_BUFFERED_RESULTS: usize = 256;

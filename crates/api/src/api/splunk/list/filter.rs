@@ -37,7 +37,7 @@ impl Search {
     /// Parses a search.
     ///
     /// # Errors
-    /// Fails if it is too long, a quotation does not end, or `OR` or `NOT` lacks a term.
+    /// Fails if `text` is too long, has an unterminated quote, or has an `OR` or `NOT` without a term.
     pub(in crate::api::splunk) fn parse(text: &str) -> Result<Search, ApiError> {
         if text.chars().count() > MAX_SEARCH_CHARS {
             return Err(wrong(format!("search can have at most {MAX_SEARCH_CHARS} characters.")));

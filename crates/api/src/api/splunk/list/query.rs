@@ -47,7 +47,7 @@ impl ListQuery {
     /// Parses the arguments.
     ///
     /// # Errors
-    /// Fails if one of them is invalid.
+    /// Fails if an argument is invalid.
     pub(in crate::api::splunk) fn from_args(args: &Args) -> Result<ListQuery, ApiError> {
         let fields: Vec<String> = args.all("f").map(str::to_owned).collect();
         if fields.len() > MAX_FIELD_FILTERS {
