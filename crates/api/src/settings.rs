@@ -51,7 +51,8 @@ pub const SETTINGS: &[Setting] = &[
         pointer: pointer!(Settings.retention_bytes),
         unit: Unit::Bytes,
         label: "Retention in bytes",
-        help: "Maximum size of the usage records, such as 64GB; above it, the oldest day is deleted permanently",
+        help: "Maximum size of the usage records, such as 64GB; when it is exceeded, the oldest day's records are \
+            deleted permanently",
     },
     Setting {
         pointer: pointer!(Settings.report_interval_ms),
@@ -69,7 +70,7 @@ pub const SETTINGS: &[Setting] = &[
         pointer: pointer!(Settings.squash_threshold),
         unit: Unit::Count,
         label: "Squash threshold",
-        help: "Number of distinct rows in a usage report above which host and source are dropped",
+        help: "Maximum number of distinct rows in a usage report before its host and source fields are dropped",
     },
     Setting {
         pointer: pointer!(Settings.lockout_failures),

@@ -49,7 +49,7 @@ fn text(explanation: &Explanation) -> String {
     for (name, rows) in &explanation.then {
         text += &section(&format!("At that time: {}", words(name)), &table(rows));
     }
-    text += &section("It would have passed if", &sentences(&explanation.would_pass_if));
+    text += &section("It would have passed", &sentences(&explanation.would_pass_if));
     text + &section("Since then", &sentences(&explanation.since))
 }
 

@@ -68,7 +68,9 @@ impl Sessions {
     /// Checks the sign-in form, and gives `api` the new credential. Returns the `Set-Cookie` header.
     pub(super) async fn sign_in(&self, api: &mut Api, values: &Values) -> Result<String> {
         if is_plain(&api.head) && !is_loopback(&api.head) {
-            return Err(Problem::bad_input("open the console with https://; plain HTTP works on loopback only"));
+            return Err(Problem::bad_input(
+                "open the console with https://; plain HTTP works only on loopback addresses",
+            ));
         }
         let (user, mut password) = (values.get(USER), values.get(PASSWORD));
         if password.starts_with(ONE_TIME) {

@@ -49,7 +49,7 @@ fn a_late_report_still_amends_its_day_a_year_later() {
         assert_eq!(first(&world), [later]);
         let year = verified(&world, world.everything());
         assert_eq!(rows(&year["stack-days.csv"], "quota_bytes"), ["100"; 366]);
-        for warning in ["Days marked as_closed", "are from before rules 6"] {
+        for warning in ["Days marked as_closed", "predate rules version 6"] {
             assert_eq!(year["signature.txt"].contains(warning), !is_upgraded, "{warning}");
         }
     }

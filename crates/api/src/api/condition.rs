@@ -53,7 +53,9 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
     match (&matching[..], &not_matching[..]) {
         ([], []) => Ok(None),
         ([], ["*"]) => Ok(Some(Condition::Absent)),
-        (_, [_, ..]) => Err(bad("If-None-Match", "only * is supported, and not together with If-Match")),
+        (_, [_, ..]) => {
+            Err(bad("If-None-Match", "the only supported value is *, and it cannot be combined with If-Match"))
+        }
         (["*"], []) => Ok(Some(Condition::Exists)),
         (tags, []) => {
             let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();

@@ -47,7 +47,9 @@ fn origin(head: &Head) -> Result<Origin, BadRequest> {
 /// Returns the error for a feature that requires a newer rules version than the cluster runs.
 #[must_use]
 pub(super) fn needs_upgrade(what: &str) -> Unavailable {
-    Unavailable::NeedsUpgrade(format!("{what} requires an upgrade of every node, then `quartermaster cluster upgrade`"))
+    Unavailable::NeedsUpgrade(format!(
+        "{what} requires an upgrade of every node, followed by `quartermaster cluster upgrade`"
+    ))
 }
 
 /// Returns the request's idempotency key. `body` must not contain secrets, because its hash is written to the log.

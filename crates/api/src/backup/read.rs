@@ -35,7 +35,7 @@ pub enum BackupError {
     #[error("{0}")]
     Changed(String),
     /// The backup is intact, but was signed under a different CA.
-    #[error("no node of this CA signed it: {0}")]
+    #[error("the backup was not signed by a node with a certificate from this CA: {0}")]
     OtherAuthority(String),
 }
 

@@ -49,7 +49,7 @@ fn a_backup_is_read_back_byte_for_byte_and_names_its_signer() {
 
     let other = ClusterCa::create(CLUSTER).expect("another CA of the same name");
     let error = unpack(&*file, &dir.path().join("other"), Some(other.certificate()), |_, _| {});
-    assert!(error.expect_err("not its CA").to_string().contains("node of this CA"));
+    assert!(error.expect_err("not its CA").to_string().contains("a certificate from this CA"));
     assert!(unpack(&*file, &dir.path().join("none"), None, |_, _| {}).expect("good").signer.is_none());
 }
 

@@ -83,7 +83,8 @@ pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
 
 fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     const START: &str = "start the node or repair its network; replace it only if its disk is lost";
-    const BUSY: &str = "check its disk and the leader's; if this persists, move leadership with `cluster transfer`";
+    const BUSY: &str = "check the disks of this node and the leader; if the problem persists, transfer leadership \
+        with `cluster transfer`";
     const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
@@ -106,7 +107,8 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     for rejected in &cluster.rejected_nodes {
         let member = cluster.members.iter().find(|member| member.id == rejected.id);
         let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
-        let step = "stop it and read its log; start it with its own disk and the cluster's version, or replace it";
+        let step = "stop the node and check its log; then restart it with its own disk and the version that the \
+            cluster runs, or replace it";
         add("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step);
     }
     let applied = furthest(cluster);
@@ -119,13 +121,17 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         }
         if !member.damaged_files.is_empty() {
             let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
-            add("node_damaged", text, "replace it with an empty disk, using `cluster prepare --replace`");
+            add(
+                "node_damaged",
+                text,
+                "replace the node, starting from an empty disk, with `cluster prepare --replace`",
+            );
         }
         // Without a quorum no node accepts writes, and the first item already says so.
         let is_said =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
         if let Some(text) = why_not_working(member).filter(|_| !is_said) {
-            let step = if member.busy { BUSY } else { "read its log, and check its disk and its network" };
+            let step = if member.busy { BUSY } else { "check the node's log, disk and network" };
             add("node_not_working", text, step);
         }
         match member.applied_seq.map(|seq| applied - seq) {
@@ -150,7 +156,10 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
     };
     let effect = if worst.has_address { "it uses the last known address" } else { "it has no address for that node" };
     let text = format!("node {} has trouble looking up {}{more} ({}): {effect}", member.name, worst.host, worst.error);
-    Some(warning("name_lookup", text).next("check the name, and the name servers in its /etc/resolv.conf", ""))
+    Some(
+        warning("name_lookup", text)
+            .next("check the host name, and the name servers in the node's /etc/resolv.conf", ""),
+    )
 }
 
 fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {

@@ -8,7 +8,7 @@ use super::{Advice as _, item};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.
 const MIN_FREE_BYTES: u64 = 1 << 30;
-const MAKE_ROOM: &str = "enlarge its disk, or keep fewer usage records";
+const MAKE_ROOM: &str = "enlarge the node's disk, or keep fewer usage records";
 const SET_LIMIT: &str = "settings set --retention-bytes SIZE";
 
 pub(super) fn items(member: &Member) -> impl Iterator<Item = AttentionItem> {

@@ -107,7 +107,7 @@ const LICENSES: &[Action] = &[
         subject: LICENSE,
         fields: &[LICENSE_FILE],
         effect: "Choose the license that replaces this one. The preview shows what changes when it starts, and how \
-             recent days would have looked with it alone. The old license stays valid until it expires.",
+            recent days would have looked with only the new license. The old license stays valid until it expires.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
@@ -199,8 +199,8 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: SLAVE,
-        effect: "The cluster forgets the slave, its warnings and which of its reports were counted. Do this only for \
-             a slave that will not return.",
+        effect: "The cluster forgets the slave, its warnings and the record of which reports were counted. Do this \
+            only for a slave that will not return.",
         confirm: Confirm::Name,
         ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
     },
@@ -208,7 +208,8 @@ const POOLS: &[Action] = &[
 
 const SOURCES: &[Action] = &[Action {
     subject: Subject::Item("sources", name!(Source.name)),
-    effect: "The cluster forgets the source and its history. Remove it from its agent's settings first, or it will reappear.",
+    effect: "The cluster forgets the source and its history. Remove the source from its agent's settings first, or it \
+        will reappear.",
     confirm: Confirm::Name,
     ..action("forget-source", "Forget source", "Forget", "forgetSource")
 }];
@@ -338,8 +339,8 @@ const PEOPLE: &[Action] = &[
     Action {
         fields: &[
             field("label", "Label", Kind::Line, ""),
-            field("user", "User", Kind::NameOrNull, "Leave empty for yourself."),
-            field("ttl_ms", "Valid for", Kind::Span, "Such as 12h or 90d; 366d at most."),
+            field("user", "User", Kind::NameOrNull, "Leave empty to create the token for yourself."),
+            field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
         ],
         effect: "A token has the rights of its user. It is shown only once.",
         then: Then::Token,

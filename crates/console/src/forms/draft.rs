@@ -318,7 +318,7 @@ impl<'a> Draft<'a> {
         // Membership changes go through Raft directly, and have no record that could hold a reason.
         if action.writes() && action.subject != Subject::Member {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
-            inputs.push(Input { hint: "Optional. It is stored in the journal.", ..reason });
+            inputs.push(Input { hint: "Optional. The reason is stored in the journal.", ..reason });
         }
         if action.confirm == Confirm::Name {
             let name =

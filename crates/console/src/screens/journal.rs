@@ -139,7 +139,7 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
         .map(|event| json!(event))
         .map(|event| Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
     let more = (events.len() > MAX_EVENTS)
-        .then(|| Block::text(format!("{} more events are in the export.", events.len() - MAX_EVENTS)));
+        .then(|| Block::text(format!("The export contains {} more events.", events.len() - MAX_EVENTS)));
     Ok(why.into_iter().chain(effects).chain(more.map(|more| Section::new("").block(more))).fold(page, Page::section))
 }
 
@@ -147,7 +147,7 @@ fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
     let rule = Section::new("Why").half().block(Block::text(sentence(&why.rule)));
     let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
     let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
-    for (title, lines) in [("It would have passed if", &why.would_pass_if), ("Since then", &why.since)] {
+    for (title, lines) in [("It would have passed", &why.would_pass_if), ("Since then", &why.since)] {
         // Each line continues the title, and may begin with a name.
         let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));

@@ -21,7 +21,7 @@ const MAX_REFUSALS: usize = 10;
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
     let frozen =
-        Notice::new(Tone::Info, "Leases are paused.").more("They do not expire while the cluster has no leader.");
+        Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)

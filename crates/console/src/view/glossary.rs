@@ -15,10 +15,10 @@ const DEFINITIONS: [(&str, &str); 19] = [
     ("Days over", "Closed days within the license's window on which the pool used more than its quota."),
     ("Warnings", "Closed days within the license's window that count against the slave. Too many cause a violation."),
     ("Slaves", "Slaves that were in the pool at their last report."),
-    ("Held", "Seats held by sessions, including borrowed ones, out of those that valid licenses grant."),
+    ("Held", "Seats in use, including borrowed ones, out of the licensed total."),
     ("Waiting", "Clients in the queue for a seat."),
     ("Borrowed", "Held seats that are borrowed for offline use. Their proofs stay valid until they expire."),
-    ("Reserved", "Free seats that are kept for a user or a group."),
+    ("Reserved", "Free seats that are reserved for a user or a group."),
     ("Peak", "The highest number of seats held at the same time on that day."),
     (
         "True denials",

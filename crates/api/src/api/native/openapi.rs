@@ -147,8 +147,8 @@ fn parameters(route: &Route) -> Vec<Value> {
         ));
         if route.is_versioned {
             let conditions = [
-                ("If-Match", "Fail with 412 unless the object still has this ETag. Requires rules 7."),
-                ("If-None-Match", "With *, fail with 412 if the object already exists. Requires rules 7."),
+                ("If-Match", "Fail with 412 unless the object still has this ETag. Requires rules version 7."),
+                ("If-None-Match", "If set to *, fail with 412 if the object already exists. Requires rules version 7."),
             ];
             all.extend(conditions.map(
                 |(name, says)| json!({"name": name, "in": "header", "description": says, "schema": {"type": "string"}}),
@@ -173,7 +173,9 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listJournal", "object") => {
             ("Only records about the pool, license, slave, user or seat type with this name.", text)
         }
-        ("listJournal", "brief") => ("Allow the events of large records to be omitted.", json!({"type": "boolean"})),
+        ("listJournal", "brief") => {
+            ("Allow the server to omit the events of large records.", json!({"type": "boolean"}))
+        }
         ("listJournal", "audit") => ("Omit usage reports and other bulk records.", json!({"type": "boolean"})),
         ("listSlaves", "sort") => {
             let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
@@ -183,9 +185,11 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
             )
         }
         ("listSlaves", "name") => ("Only slaves with this GUID or label. Can be repeated.", text),
-        ("listJournal", "search") => ("Words that must all occur in actor, command or about, ignoring case.", text),
+        ("listJournal", "search") => {
+            ("Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.", text)
+        }
         ("usageDays" | "usageTop" | "usageChanges", "pool") => {
-            ("Only this pool. Its usage can be split by slave or sourcetype.", text)
+            ("Only this pool's usage, which can be grouped by slave or sourcetype.", text)
         }
         ("usageTop", "day") => ("The license day. Defaults to today.", kind("from")),
         ("usageChanges", "day") => ("The license day. Defaults to yesterday.", kind("from")),
@@ -196,21 +200,26 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
 fn describe(name: &str) -> &'static str {
     match name {
         "at" => {
-            "Read the state as of this record, time or date. See Quartermaster-At-Record and Quartermaster-At-Time."
+            "Read the state as of this record, time or date. See the Quartermaster-At-Record and \
+             Quartermaster-At-Time response headers."
         }
-        "explain" => "Add the rule, its numbers, the state at that time, and what would have made the request pass.",
-        "plain" => "Format texts for people, with object names, rounded volumes and local times.",
+        "explain" => {
+            "Include an explanation: the rule that applied, the values it used, the state at the time, and \
+            what would have allowed the request to succeed."
+        }
+        "plain" => "Use human-readable text, with object names, rounded volumes and local times.",
         "limit" => "The maximum number of items. 0 streams all items.",
         "after" => "Start after this cursor, which is the previous page's `next`.",
         "all" => "Stream all items.",
         "consistency" => {
-            "linearizable (default), or stale to read this node's state, whose age is in Quartermaster-Age-Ms."
+            "Either `linearizable` (the default) or `stale`. A stale read returns this node's local state and reports \
+             its age in the Quartermaster-Age-Ms header."
         }
         "slaves_after" => "Start slaves_used_bytes after this GUID, which is the previous response's `slaves_next`.",
         "search" => "Only items whose name or label contains this text, ignoring case.",
         "nonce" => "Hex digits to include in the proof. A random value shows that the proof is fresh.",
         "before" => "Only records before this sequence number.",
-        "wait_ms" => "How long to wait for the next record, at most 30000.",
+        "wait_ms" => "How long to wait for the next record, in milliseconds (at most 30000).",
         "from" => "The first license day, such as 2026-11-22.",
         "replay" => {
             "In a dry run, replay this many days, such as 30d, and add the field of DryRunReplay to the response."
@@ -279,7 +288,7 @@ fn responses(route: &Route) -> Value {
             let good = |says: &str| {
                 let mut response = json!({"description": says, "content": content(shape)});
                 if route.is_versioned {
-                    let says = "The object's version, for use in If-Match. Requires rules 7.";
+                    let says = "The object's version, for use in If-Match. Requires rules version 7.";
                     response["headers"] = json!({"ETag": {"description": says, "schema": {"type": "string"}}});
                 }
                 response
@@ -312,14 +321,15 @@ fn error_schema() -> Value {
             "type": "object",
             "required": ["code", "message", "numbers", "hint", "done"],
             "properties": {
-                "code": {"type": "string", "description": "A stable error code for programs."},
-                "message": {"type": "string", "description": "A description of the error for people."},
-                "numbers": {"type": "object", "description": "The numbers and names in the message. See Refusal."},
+                "code": {"type": "string", "description": "A stable, machine-readable error code."},
+                "message": {"type": "string", "description": "A human-readable description of the error."},
+                "numbers": {"type": "object", "description": "The values mentioned in the message, as structured \
+                    data. See the Refusal schema."},
                 "hint": {"type": "string", "description": "A suggestion for resolving the error."},
                 "done": {
                     "type": "string",
                     "enum": ["no", "unknown"],
-                    "description": "Whether a write was applied: no, or unknown if it may have been.",
+                    "description": "Whether a write was applied: `no` if it was not, or `unknown` if it may have been.",
                 },
             },
         }},

@@ -55,7 +55,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::User>())
         .statuses(CREATED),
     sync_route("GET", "/api/v1/users/{name}", AUTHENTICATED, account::get_user)
-        .operation("getUser", "Show a user; all users can see themselves")
+        .operation("getUser", "Show a user; every user can view their own account")
         .versioned()
         .response(one::<schema::User>()),
     async_route("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
@@ -274,7 +274,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::UsageHistory>())
         .query(&["from", "to", "by", "limit", "name", "pool"]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
-        .operation("usageTop", "Show a day's top users with their share, average, peak and usage a week earlier")
+        .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
         .response(one::<schema::UsageTop>())
         .query(&["by", "day", "limit", "pool"]),
     sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
@@ -414,7 +414,7 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
         .operation(
             "upgradeRules",
-            "Adopt the newest rules version that all members support; older builds can no longer join",
+            "Adopt the newest rules version that all members support; older builds cannot join afterwards",
         )
         .response(one::<schema::Cluster>()),
     async_route("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
@@ -423,7 +423,7 @@ pub static ROUTES: &[Route] = &[
     async_route("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
         .operation(
             "listJournal",
-            "List journal records in order; wait_ms waits for the next record, and before pages backwards",
+            "List journal records in order; use `wait_ms` to wait for the next record, or `before` to page backwards",
         )
         .response(one::<schema::JournalPage>())
         .query(&[

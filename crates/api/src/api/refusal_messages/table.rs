@@ -159,7 +159,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::KeyExists { key } => conflict(format!("key {key} is already trusted"), "no action is needed")
             .cli("see the trusted keys", "key list"),
         Refusal::KeyDistrusted { key, since } => conflict(
-            format!("key {key} has not been trusted since {since}"),
+            format!("key {key} has been distrusted since {since}"),
             "ask the issuer to sign the license with a trusted key",
         )
         .command("key list"),
@@ -172,7 +172,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             expired.map_or_else(|| "the license has expired".to_owned(), |at| format!("the license expired at {at}")),
             "ask the issuer for a new license",
         )
-        .cli("ask the issuer for a new license; to see this one's dates", "license inspect FILE"),
+        .cli("ask the issuer for a new license; to see this license's dates", "license inspect FILE"),
         Refusal::LicenseNotYetValid { starts } => bad_request(
             format!("the license is not valid until {starts}, but installing it would activate it immediately"),
             "install it on or after its start date",
@@ -194,7 +194,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("the license is for cluster {license}, but this is cluster {cluster}"),
             "ask the issuer for a license for this cluster",
         )
-        .cli("ask the issuer for a license for this cluster; to see this one's terms", "license inspect FILE"),
+        .cli("ask the issuer for a license for this cluster; to see this license's terms", "license inspect FILE"),
         Refusal::LastLicenseOfActiveGroup { group } => conflict(
             format!("cannot remove the last license of the active group {group}"),
             "install another license or activate another group first",
@@ -251,7 +251,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         .command("stack list"),
         Refusal::MaxPoolExists { pool } => conflict(
             format!("pool {pool} already has the quota MAX, and a stack can have only one such pool"),
-            "specify a quota in bytes, or give the other pool one first",
+            "specify a quota in bytes, or first change the other pool's quota to a fixed size",
         )
         .command("pool edit NAME --quota SIZE"),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => {
@@ -334,7 +334,7 @@ pub fn describe(refusal: &Refusal) -> Description {
                 "no seat of {type} is available: {held} of {count} in use, {kept} reserved for others, {waiting} \
                  waiting"
             ),
-            "join the queue with \"queue\": true, or have a seat returned or released",
+            "join the queue with \"queue\": true, or ask for a seat to be returned or released",
         )
         .cli("wait for a seat with --wait, or see who holds them", "seat sessions"),
         Refusal::NoWorkersLeft { r#type, asked, free, workers } => conflict(
@@ -365,7 +365,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::NoSuchSeat { name } => describe_not_found("seat", name),
         Refusal::SeatEnded { seat } => entry(
             StatusCode::NOT_FOUND,
-            format!("seat {seat} has ended: it was returned or released, or its lease expired"),
+            format!("session {seat} has ended: its seat was returned or released, or its lease expired"),
             "take a new seat, with a new idempotency key",
         )
         .cli("take a new seat", "seat take TYPE"),
@@ -388,12 +388,12 @@ pub fn describe(refusal: &Refusal) -> Description {
             "ask the borrower to return it, or release it with even_borrowed; its proof stays valid until it expires",
         )
         .cli(
-            "ask the borrower to return it, or release it although its proof stays valid",
+            "ask the borrower to return it, or release it anyway (its proof stays valid)",
             "seat release ID --even-borrowed",
         ),
         Refusal::BorrowBeyondLimit { r#type, borrowed, limit } => conflict(
             format!("limit of {limit} borrowed seats of {type} reached ({borrowed} now)"),
-            "wait for a borrow to end, or ask an administrator to raise borrow_seats",
+            "wait for a borrow period to end, or ask an administrator to raise borrow_seats",
         )
         .cli(
             "a borrowed seat counts until its proof expires, even if it was returned; an operator can raise the limit",

@@ -7,8 +7,10 @@ use super::table::{Column, Layout};
 /// Maximum number of printed rows per table, enough for one stack in the longest report.
 const MAX_PRINTED_ROWS: usize = super::MAX_REPORT_DAYS as usize;
 
-const RECORD: Column =
-    ("record", "The journal record with these numbers. Empty if there is none, as for the open day.");
+const RECORD: Column = (
+    "record",
+    "The journal record that this row's figures come from. Empty if there is none, such as for the current day.",
+);
 const DAY: Column = ("day", "The license day, from midnight to midnight in the cluster's time zone.");
 const STACK: Column = ("stack", "The stack, which combines all volume licenses of one type.");
 const USED: Column = (
@@ -31,7 +33,7 @@ const SERVED: Column =
 const TRUE_DENIALS: Column = (
     "true_denials",
     "Requests that left the queue without a seat, or were refused because no seat or too few workers were free, the \
-         licenses had expired, or the limit of concurrent users was reached. Every attempt counts.",
+     licenses had expired, or the limit on concurrent users was reached. Every attempt counts.",
 );
 const BY_RULE: Column = (
     "refused_by_rule",
@@ -61,7 +63,7 @@ pub(super) static SEATS: Layout = Layout {
     columns: &[
         TYPE,
         ("peak_day", "The first day with the highest number of seats held."),
-        ("seats", "Seats that licenses granted for that day."),
+        ("seats", "Number of licensed seats on that day."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -100,11 +102,11 @@ pub(super) static CORRECTIONS: Layout = Layout {
         ("used", "Bytes used on the day, or the peak number of seats taken."),
         (
             "recorded",
-            "The quota that the other tables show. Before rules 7, a license did not count on the day it expired, and a \
-                 day that was closed or reported late got the quota of that later time.",
+            "The quota shown in the other tables. Before rules version 7, a license did not count on the day it \
+             expired, and a day that was closed or reported late was given the quota in effect at that later time.",
         ),
         ("licensed", "The amount that the licenses allowed for the day."),
-        ("over", "Usage in excess of that amount."),
+        ("over", "Usage in excess of the licensed amount."),
     ],
 };
 
@@ -130,9 +132,12 @@ pub(super) static REFUSALS: Layout = Layout {
         ("record", "The journal record of the refusal."),
         ("time", "Cluster time, in UTC."),
         ("user", "The user who made the request."),
-        ("address", "The client's address. Empty in records from before rules 6."),
+        ("address", "The client's address. Empty in records written before rules version 6."),
         ("command", "The requested command."),
-        ("object", "The seat type, job or account that the request named. Empty in records from before rules 6."),
+        (
+            "object",
+            "The seat type, job or account that the request named. Empty in records written before rules version 6.",
+        ),
         CODE,
         ("message", "The error message."),
     ],
@@ -149,8 +154,8 @@ pub(super) static STACK_DAYS: Layout = Layout {
         USED,
         (
             "quota_bytes",
-            "Bytes that the stack's licenses allowed for the day: the largest sum that was valid at its end, or just \
-             before an expiry within it. corrections.csv lists exceptions.",
+            "The stack's licensed volume for the day, in bytes: the highest total in effect either at the end of the \
+             day or just before a license expired that day. corrections.csv lists exceptions.",
         ),
         OVER,
         STATUS,
@@ -183,7 +188,7 @@ pub(super) static SEAT_DAYS: Layout = Layout {
     columns: &[
         DAY,
         TYPE,
-        ("seats", "Seats that licenses granted for the day, by the same rule as a stack's quota."),
+        ("seats", "Number of licensed seats for the day, determined in the same way as a stack's quota."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -199,8 +204,8 @@ pub(super) static ACCOUNT_DAYS: Layout = Layout {
     printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
-        ("seats", "Accounts that licenses granted for the day. A day without such a license has no row."),
-        ("soft_seats", "Additional accounts that the licenses tolerated."),
+        ("seats", "Number of licensed accounts for the day. Days without an account license have no row."),
+        ("soft_seats", "Number of accounts that the licenses allowed beyond the licensed number."),
         (
             "peak_accounts",
             "Peak number of enabled accounts, whether or not they logged in. Slave accounts and accounts that can manage \

@@ -48,10 +48,14 @@ impl Excerpt {
     }
 
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let old =
-            |seq| format!("Records up to {seq} are from before rules 6: only the signature vouches for their rows.");
+        let old = |seq| {
+            format!(
+                "Records up to {seq} predate rules version 6, so their rows are protected only by the \
+                report's signature."
+            )
+        };
         let short =
-            |end: Chain| format!("{FILE} is shortened, so it cannot be checked against positions after {}.", end.seq);
+            |end: Chain| format!("{FILE} was shortened, so it cannot be checked against positions after {}.", end.seq);
         self.too_old.map(old).into_iter().chain(self.end.map(short))
     }
 

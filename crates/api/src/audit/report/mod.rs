@@ -290,8 +290,8 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
             ))
         }
         Event::TimeSet { to, wrong: Some(_), .. } if matters && calendar.today >= scope.from => Some(format!(
-            "Record {seq}: cluster time was set back from {now} to {to}. Usage with wrong dates was moved to the \
-                 correct days; quotas, licenses and refusals still reflect the wrong time."
+            "Record {seq}: cluster time was set back from {now} to {to}. Misdated usage was moved to the correct \
+             days; quotas, licenses and refusals still reflect the wrong time."
         )),
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };

@@ -1,6 +1,6 @@
 //! The explanation of each refusal: its rule, the conditions under which the request would have passed, and its subjects.
 //!
-//! Each condition completes the phrase "It would have passed if". Messages and hints are in `refusal_messages`.
+//! Each condition starts with "if" and follows "It would have passed". Messages and hints are in `refusal_messages`.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -33,7 +33,7 @@ fn because(rule: &'static str, would_pass_if: impl Into<Vec<String>>, subjects: 
 fn missing(what: &str, name: &dyn Display, subjects: impl Into<Vec<Subject>>) -> Reason {
     because(
         "A request can only refer to objects that exist.",
-        [format!("The {what} {} had existed.", truncate(&name.to_string()))],
+        [format!("if the {what} {} had existed.", truncate(&name.to_string()))],
         subjects,
     )
 }
@@ -49,197 +49,200 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
     match refusal {
         Refusal::RuleBroken { .. } => because(
             "A request that causes an internal error changes nothing.",
-            ["The bug had not occurred. Please report it and include the node's log.".to_owned()],
+            ["if the bug had not occurred. Please report it and include the node's log.".to_owned()],
             [],
         ),
         Refusal::ClusterState { .. } => because(
             "A cluster is initialized once, before all other commands.",
-            ["The commands had arrived in that order.".to_owned()],
+            ["if the cluster had been initialized exactly once, before any other command.".to_owned()],
             [Nodes],
         ),
         Refusal::CredentialStale => because(
             "A credential must still be valid when its request is decided.",
-            [format!("{actor} had logged in again, with an enabled account.")],
+            [format!("if {actor} had logged in again, with an enabled account.")],
             [User(actor.clone())],
         ),
         Refusal::NotAllowed { needs: right } => because(
             "Each command requires a specific right.",
-            [format!("{actor} had been given a role with the `{}` right.", right.name())],
+            [format!("if {actor} had been given a role with the `{}` right.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::RightBeyondOwn { right } => because(
             "Users cannot grant a right that they do not have.",
-            [format!("{actor} had been given a role with the `{}` right.", right.name())],
+            [format!("if {actor} had been given a role with the `{}` right.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::IdempotencyMismatch { .. } => because(
             "An idempotency key is bound to one request for a day.",
-            ["The request had used a new key.".to_owned()],
+            ["if the request had used a new key.".to_owned()],
             [],
         ),
         Refusal::BadName { what, .. } => because(
             "Names and descriptions are limited in length and in the characters that they can contain.",
-            [format!("The {what} had been valid.")],
+            [format!("if the {what} had been valid.")],
             [],
         ),
         Refusal::OutOfRange { what, least, most, .. } => because(
             "Each number must be within its range.",
-            [format!("The value of {what} had been between {least} and {most}.")],
+            [format!("if the value of {what} had been between {least} and {most}.")],
             [],
         ),
         Refusal::RulesUnknown { current, newest, .. } => because(
             "The rules version can only increase, and every node must support it.",
-            [format!("A version between {current} and {newest} had been requested.")],
+            [format!("if a version between {current} and {newest} had been requested.")],
             [Nodes],
         ),
         Refusal::TooMany { what, limit } => because(
             "The number of objects of each kind is limited.",
-            [format!("The number of {what} had stayed within {limit}.")],
+            [format!("if the number of {what} had stayed within {limit}.")],
             [],
         ),
         Refusal::NoSuchKey { key } | Refusal::KeyDistrusted { key, .. } => {
-            because("Only trusted keys are accepted.", [format!("Key {key} had been trusted.")], [Keys])
+            because("Only trusted keys are accepted.", [format!("if key {key} had been trusted.")], [Keys])
         }
         Refusal::KeyExists { key } => {
-            because("A key can be added only once.", [format!("Key {key} had not already been trusted.")], [Keys])
+            because("A key can be added only once.", [format!("if key {key} had not already been trusted.")], [Keys])
         }
         Refusal::NoSuchLicense { license } => missing("license", license, [Licenses]),
         Refusal::LicenseExists { .. } => because(
             "A license can be installed only once.",
-            ["The license had not already been installed.".to_owned()],
+            ["if the license had not already been installed.".to_owned()],
             [Licenses],
         ),
         Refusal::LicenseExpired { expired } => because(
             "An expired license cannot be installed.",
-            [format!("The request had arrived before {}.", time(*expired))],
+            [format!("if the request had arrived before {}.", time(*expired))],
             [Licenses],
         ),
         Refusal::NotYetValid { starts } => because(
-            "A license that takes effect immediately must have started.",
-            [format!("The request had arrived at {} or later.", time(*starts))],
+            "A license that takes effect on installation cannot be installed before its start date.",
+            [format!("if the request had arrived at {} or later.", time(*starts))],
             [Licenses],
         ),
         Refusal::LastLicenseOfActiveGroup { group } => because(
             "The active group must keep at least one license.",
             [
-                format!("Group {group} had contained another license."),
-                format!("A group other than {group} had been active."),
+                format!("if group {group} had contained another license."),
+                format!("if a group other than {group} had been active."),
             ],
             [Licenses, Stacks],
         ),
         Refusal::BadStack { stack, .. } => because(
             "A stack belongs to one group.",
-            [format!("The license had named the group of stack {stack}.")],
+            [format!("if the license had named the group of stack {stack}.")],
             [Stacks],
         ),
         Refusal::TrialUsed => {
-            because("A cluster can start only one trial.", ["This had been the first trial.".to_owned()], [Licenses])
+            because("A cluster can start only one trial.", ["if this had been the first trial.".to_owned()], [Licenses])
         }
         Refusal::LicenseRemovedForGood { .. } => because(
             "A license's terms can forbid reinstalling it.",
-            ["The license had never been removed.".to_owned()],
+            ["if the license had never been removed.".to_owned()],
             [Licenses],
         ),
         Refusal::LicenseRevoked { .. } => because(
             "A revoked license is never valid again.",
-            ["The license had not been revoked.".to_owned()],
+            ["if the license had not been revoked.".to_owned()],
             [Licenses],
         ),
         Refusal::LicenseSuperseded { newest, .. } => because(
             "An older issue of a license cannot replace a newer one.",
-            [format!("The license had been issue {newest} or later.")],
+            [format!("if the license had been issue {newest} or later.")],
             [Licenses],
         ),
         Refusal::OtherCluster { cluster, .. } => because(
-            "A license that names a cluster is valid only for that cluster.",
-            [format!("The license had been issued for {cluster}.")],
+            "A license issued for a specific cluster is valid only in that cluster.",
+            [format!("if the license had been issued for {cluster}.")],
             [],
         ),
         Refusal::LimitBelowUse { level, used, limit } => because(
             "A new license must cover current usage.",
-            [format!("The license had allowed {used} {level}."), format!("At most {limit} {level} had been in use.")],
+            [
+                format!("if the license had allowed {used} {level}."),
+                format!("if at most {limit} {level} had been in use."),
+            ],
             [Gauge(level.clone()), Licenses],
         ),
         Refusal::FeatureInUse { feature } => because(
             "A new license must cover current usage.",
-            [format!("The license had included the feature {feature}."), format!("Nobody had used {feature}.")],
+            [format!("if the license had included the feature {feature}."), format!("if nobody had used {feature}.")],
             [Gauge(feature.clone()), Licenses],
         ),
         Refusal::NeedsAcknowledgement { .. } => because(
             "A license change that removes features or shortens the term must be acknowledged.",
-            [format!("{actor} had acknowledged it.")],
+            [format!("if {actor} had acknowledged the change.")],
             [Licenses],
         ),
         Refusal::SignedBasicRefused => because(
             "A policy decides whether signed licenses of type basic are accepted.",
-            ["The policy elastic_signed_basic had been set to accept.".to_owned()],
+            ["if the policy elastic_signed_basic had been set to accept.".to_owned()],
             [Licenses],
         ),
         Refusal::NoSuchChoice { choice, .. } => missing("choice", &choice.name(), []),
         Refusal::NoSuchGroup { group } => missing("license group", group, [Stacks]),
         Refusal::GroupUnavailable { group } => because(
             "Only a group with a license can be activated, and a trial cannot be reactivated.",
-            [format!("Group {group} had contained a usable license.")],
+            [format!("if group {group} had contained a usable license.")],
             [Licenses, Stacks],
         ),
         Refusal::NoSuchStack { stack } => missing("stack", stack, [Stacks]),
         Refusal::NoSuchPool { pool } => missing("pool", pool, [Pool(pool.clone())]),
         Refusal::PoolExists { pool } => because(
             "Pool names must be unique.",
-            [format!("The new pool had not been called {pool}.")],
+            [format!("if the new pool had not been called {pool}.")],
             [Pool(pool.clone())],
         ),
         Refusal::PoolIsFixed { stack, .. } | Refusal::StackNotPoolable { stack } => because(
             "Only stacks of the Enterprise group can be divided into pools.",
-            [format!("The pool had been in such a stack, not in {stack}.")],
+            [format!("if the pool had been in a stack of the Enterprise group instead of {stack}.")],
             [Stack(stack.clone())],
         ),
         Refusal::MaxPoolExists { pool } => because(
             "Only one pool in a stack can have the quota MAX.",
-            [format!("This pool or pool {pool} had been given a quota in bytes.")],
+            [format!("if this pool or pool {pool} had been given a quota in bytes.")],
             [Pool(pool.clone())],
         ),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => beyond_stack(*asked_bytes, *free_bytes, record),
         Refusal::CatchAllExists { pool } => because(
             "Only one pool in a stack can accept all slaves.",
-            [format!("This pool or pool {pool} had listed its slaves by name.")],
+            [format!("if this pool or pool {pool} had listed its slaves by name.")],
             [Pool(pool.clone())],
         ),
         Refusal::SlaveInOtherPool { slave, pool } => because(
             "A slave can belong to only one pool in a stack.",
-            [format!("Slave {slave} had been removed from pool {pool} first.")],
+            [format!("if slave {slave} had been removed from pool {pool} first.")],
             [Pool(pool.clone()), Slave(slave.clone())],
         ),
         Refusal::NoSuchSlave { slave } => because(
             "A slave is known from its first report until it is forgotten.",
-            [format!("Slave {slave} had reported before.")],
+            [format!("if slave {slave} had reported before.")],
             [],
         ),
         Refusal::SlaveReportedToday { slave } => because(
             "A slave that has reported usage on the current day cannot be forgotten.",
-            [format!("The day had been closed, and {slave} had reported no usage since.")],
+            [format!("if the day had been closed, and {slave} had reported no usage since.")],
             [Slave(slave.clone())],
         ),
         Refusal::NoSuchUser { user } => missing("user", user, [User(user.clone())]),
         Refusal::UserExists { user } => because(
             "User names must be unique.",
-            [format!("The new user had not been called {user}.")],
+            [format!("if the new user had not been called {user}.")],
             [User(user.clone())],
         ),
         Refusal::LastAdministrator { user } => because(
             "At least one user must be able to manage users.",
-            ["Another enabled user had held the `manage_users` right.".to_owned()],
+            ["if another enabled user had held the `manage_users` right.".to_owned()],
             [User(user.clone()), Right(ManageUsers)],
         ),
         Refusal::NoSuchRole { role } => missing("role", role, [Roles]),
         Refusal::RoleIsBuiltin { role } => because(
             "Built-in roles cannot be changed.",
-            [format!("The request had named a custom role instead of {role}.")],
+            [format!("if the request had named a custom role instead of {role}.")],
             [Roles],
         ),
         Refusal::RoleInUse { role, .. } | Refusal::RoleInGroup { role, .. } => because(
             "A role that is in use cannot be deleted.",
-            [format!("Role {role} had not been assigned to any user or group.")],
+            [format!("if role {role} had not been assigned to any user or group.")],
             [Role(role.clone())],
         ),
         Refusal::NoSuchUserGroup { group } => missing("user group", group, [UserGroups]),
@@ -247,36 +250,36 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::NoAccountSeat { seats, .. } => because(
             "The number of accounts cannot exceed the licensed seats.",
             [
-                "The licenses had provided a seat for each account.".to_owned(),
-                format!("Enough accounts had been disabled to stay within {seats}."),
+                "if the licenses had provided a seat for each account.".to_owned(),
+                format!("if enough accounts had been disabled to stay within {seats}."),
             ],
             [Accounts],
         ),
         Refusal::AdminResetUsed => because(
             "An administrator reset request can be used only once.",
-            ["A new request had been used.".to_owned()],
+            ["if a new request had been used.".to_owned()],
             [],
         ),
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
         Refusal::TicketExpired { expired, .. } => because(
             "A ticket is valid for a limited time.",
-            [format!("The node had joined before {}.", time(*expired))],
+            [format!("if the node had joined before {}.", time(*expired))],
             [Nodes],
         ),
         Refusal::NoSuchNode { node } => missing("node", node, [Nodes]),
         Refusal::NodeWasRemoved { node } => because(
             "A removed node's id is never used again.",
-            [format!("Node {node} had joined with a new ticket.")],
+            [format!("if node {node} had joined with a new ticket.")],
             [Nodes],
         ),
         Refusal::NoSuchSeatType { .. } => because(
             "Seats come from licenses.",
-            ["A license with such seats had been installed.".to_owned()],
+            ["if a license for that seat type had been installed.".to_owned()],
             [SeatTypes],
         ),
         Refusal::SeatTypeExpired { seat_type, .. } => because(
             "Only valid licenses with a trusted key provide seats.",
-            [format!("A license for {seat_type} had been valid.")],
+            [format!("if a license for {seat_type} had been valid.")],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
@@ -284,110 +287,112 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         }
         Refusal::NoWorkersLeft { seat_type, asked, free, .. } => because(
             "The number of workers in use cannot exceed the licensed number.",
-            [format!("{} more workers of {seat_type} had been free.", asked.saturating_sub(*free))],
+            [format!("if {} more workers of {seat_type} had been free.", asked.saturating_sub(*free))],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SeatNotAllowed { seat_type, user } => because(
             "A seat type's allow and deny lists decide who can take a seat; deny takes precedence.",
-            [format!("The lists of {seat_type} had admitted {user}, by name or by group.")],
+            [format!("if the allow and deny lists of {seat_type} had admitted {user}, by name or by group.")],
             [Seats(seat_type.clone(), Whose::User(user.clone())), User(user.clone())],
         ),
         Refusal::SeatsPerUser { seat_type, user, limit } => because(
-            "A seat type can limit the held and queued seats per user.",
+            "A seat type can limit how many seats each user holds or queues for.",
             [
-                format!("{user} had held or queued for fewer than {limit}."),
-                format!("The per_user limit of {seat_type} had been higher."),
+                format!("if {user} had held or queued for fewer than {limit} seats."),
+                format!("if the per_user limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::User(user.clone()))],
         ),
         Refusal::SeatsPerAddress { seat_type, address, limit } => because(
-            "A seat type can limit the held and queued seats per address.",
+            "A seat type can limit how many seats each address holds or queues for.",
             [
-                format!("{address} had held or queued for fewer than {limit}."),
-                format!("The per_address limit of {seat_type} had been higher."),
+                format!("if {address} had held or queued for fewer than {limit} seats."),
+                format!("if the per_address limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::Address(address.clone()))],
         ),
         Refusal::ConcurrentUsers { seat_type, users, limit } => because(
             "Licenses can limit the number of concurrent users of a seat type.",
             [
-                format!("Fewer than {limit} users had held or waited for a seat."),
-                format!("The licenses had allowed {} users.", users + 1),
+                format!("if fewer than {limit} users had held or waited for a seat."),
+                format!("if the licenses had allowed {} users.", users + 1),
             ],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::AccountLimit { limit, .. } => because(
             "Each account has daily limits, so that it cannot exhaust shared resources.",
-            [format!("{actor} had written fewer {} on that day.", limit.what())],
+            [format!("if {actor} had written fewer {} on that day.", limit.what())],
             [],
         ),
         Refusal::NoSuchSource { source } => missing("source", source, []),
         Refusal::NoSuchSeat { id } => missing("seat", id, []),
         Refusal::SeatEnded { id } => because(
-            "A seat ends when it is returned or released, or its lease runs out.",
-            [format!("Seat {id} had still been held.")],
+            "A session ends when its seat is returned or released, or when its lease expires.",
+            [format!("if seat {id} had still been held.")],
             [Seat(*id)],
         ),
         Refusal::NotYourSeat { id } => {
-            because("Only its holder may use a seat.", [format!("{actor} had held seat {id}.")], [Seat(*id)])
+            because("A seat can be used only by its holder.", [format!("if {actor} had held seat {id}.")], [Seat(*id)])
         }
         Refusal::ChangedMeanwhile { .. } => because(
-            "A conditional edit applies only to the version that it names.",
-            [format!("Nobody had changed the object since {actor} read it.")],
+            "A conditional edit applies only if the object still has the specified version.",
+            [format!("if nobody had changed the object since {actor} read it.")],
             [],
         ),
-        Refusal::NameTaken { what, name } => {
-            because("A new object needs a unique name.", [format!("There had been no {what} {}.", truncate(name))], [])
-        }
+        Refusal::NameTaken { what, name } => because(
+            "A new object needs a unique name.",
+            [format!("if there had been no {what} {}.", truncate(name))],
+            [],
+        ),
         Refusal::SeatTokenOnly { id } => because(
             "A seat's token cannot create credentials or access other seats.",
-            [format!("{actor} had used a password, a login or an API token.")],
+            [format!("if {actor} had used a password, a login or an API token.")],
             [Seat(*id)],
         ),
         Refusal::RestrictedToken => because(
             "A restricted token cannot create credentials.",
-            [format!("{actor} had used a password, a login or an unrestricted token.")],
+            [format!("if {actor} had used a password, a login or an unrestricted token.")],
             [],
         ),
         Refusal::SeatNotGranted { id } => because(
             "A queued request does not hold a seat yet.",
-            [format!("Request {id} had been granted a seat.")],
+            [format!("if request {id} had been granted a seat.")],
             [Seat(*id)],
         ),
         Refusal::SeatIsBorrowed { id, user, until } => because(
             "A borrowed seat stays with its holder, unless it is released with even_borrowed.",
-            [format!("{user} had not borrowed the seat until {}.", time(*until))],
+            [format!("if {user} had not borrowed the seat until {}.", time(*until))],
             [Seat(*id)],
         ),
         Refusal::BorrowBeyondLicense { seat_type, .. } => because(
             "A seat cannot be borrowed for longer than its licenses allow.",
-            [format!("Each license of {} had allowed borrowing for that long.", truncate(seat_type))],
+            [format!("if each license of {} had allowed borrowing for that long.", truncate(seat_type))],
             [],
         ),
         Refusal::BorrowBeyondLimit { seat_type, borrowed, .. } => because(
             "A seat type limits how many seats can be borrowed at the same time.",
-            [format!("The borrow_seats limit of {seat_type} had been {} or more.", borrowed + 1)],
+            [format!("if the borrow_seats limit of {seat_type} had been {} or more.", borrowed + 1)],
             [Seats(seat_type.clone(), Whose::Borrowers)],
         ),
         Refusal::ReservedBeyondCount { seat_type, free, .. } => because(
             "Reservations cannot exceed the licensed number of seats.",
-            [format!("At most {free} seats had been requested.")],
+            [format!("if at most {free} seats had been requested.")],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SessionClosing { session } => because(
             "A closing session does not accept new jobs.",
-            [format!("The job had arrived before session {session} was closed.")],
+            [format!("if the job had arrived before session {session} was closed.")],
             [Seat(*session)],
         ),
         Refusal::NoSuchJob { key } => missing("job", key, []),
         Refusal::LegalHolds { seat_type, holds, .. } => because(
             "Licenses can limit how many legal holds are open at the same time.",
-            [format!("The licenses had allowed {} legal holds.", holds + 1)],
+            [format!("if the licenses had allowed {} legal holds.", holds + 1)],
             [Jobs(seat_type.clone())],
         ),
         Refusal::AuditThreshold { seat_type, read, asked, .. } => because(
-            "Audited jobs cannot read more than the threshold in one license day.",
-            [format!("The threshold had been {} or more.", volume(read.saturating_add(*asked)))],
+            "Audited jobs cannot read more data in one license day than the license's threshold allows.",
+            [format!("if the threshold had been {} or more.", volume(read.saturating_add(*asked)))],
             [Jobs(seat_type.clone())],
         ),
     }
@@ -398,9 +403,9 @@ fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();
     let mut conditions =
-        Vec::from_iter((free > 0).then(|| format!("The pool had requested at most {}.", volume(free))));
+        Vec::from_iter((free > 0).then(|| format!("if the pool had requested at most {}.", volume(free))));
     let lacking = volume(asked.saturating_sub(free));
-    conditions.push(format!("{lacking} more of the stack had been free, through another license or smaller pools."));
+    conditions.push(format!("if {lacking} more had been free in the stack (add a license or shrink other pools)."));
     because("The quotas of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }
 
@@ -408,20 +413,22 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
     let needed = held + kept + waiting + 1;
     let mut conditions = Vec::new();
     if needed > count {
-        conditions.push(format!("The licenses had provided {needed} seats of {seat_type} instead of {count}."));
+        conditions.push(format!("if the licenses had provided {needed} seats of {seat_type} instead of {count}."));
         // A reserved seat that is returned stays reserved for its owner.
         if needed - count <= held {
-            conditions
-                .push(format!("{} of the held seats had been returned, not counting reserved ones.", needed - count));
+            conditions.push(format!(
+                "if {} of the held seats had been returned, not counting reserved ones.",
+                needed - count
+            ));
         }
     }
     if held < count && kept > 0 {
-        conditions.push(format!("A free seat had been reserved for {actor}."));
+        conditions.push(format!("if a free seat had been reserved for {actor}."));
     }
     if held + kept < count {
-        conditions.push(format!("{actor} had been given a higher priority than the waiting clients."));
+        conditions.push(format!("if {actor} had been given a higher priority than the waiting clients."));
     }
-    conditions.push(format!("{actor} had asked to wait in the queue."));
+    conditions.push(format!("if {actor} had asked to wait in the queue."));
     let rule = "Held seats cannot exceed the licensed number. Reservations and the queue come first.";
     because(rule, conditions, [Seats(seat_type.clone(), Whose::All)])
 }

@@ -161,11 +161,11 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     explanation.number("reports", totals.reports);
     explanation.number("pools_over", totals.pools.values().filter(|used| used.is_over()).count() as u64);
     explanation.number("stacks_over", totals.stacks.values().filter(|used| used.is_over()).count() as u64);
-    let stacks = totals.stacks.iter().map(|(stack, used)| (format!("Stack {stack}"), used));
-    let pools = totals.pools.iter().map(|(uid, used)| (format!("Pool {}", name_of(names, *uid)), used));
+    let stacks = totals.stacks.iter().map(|(stack, used)| (format!("stack {stack}"), used));
+    let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
     for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
         let (over, all) = (volume(over_bytes(used)), volume(used.used_bytes));
-        explanation.would_pass_if.push(format!("{what} had used {over} less, or its quota had been {all}."));
+        explanation.would_pass_if.push(format!("if {what} had used {over} less, or its quota had been {all}."));
     }
 }
 

@@ -110,7 +110,7 @@ fn login_notices(state: &State) -> Vec<String> {
 pub(in crate::api::native) async fn logout(call: &mut Call) -> Result {
     call.no_body().await?;
     let Credential::Token { id, .. } = call.caller().actor.credential else {
-        return Err(bad_body("only a token can be logged out, but this request used a password"));
+        return Err(bad_body("logging out requires a token, but this request used a password"));
     };
     call.submit(Command::User(UserCommand::RevokeToken { id }), b"").await.map(|_| done())
 }

@@ -93,13 +93,15 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
     let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
     for (user, limit) in limited.by_ref().take(MAX_PER_KIND) {
-        let step =
-            "check its requests; disable the user if its password was stolen, or fix the client and unlock the user";
+        let step = "check the user's requests; disable the user if the password was stolen, or fix the client \
+             and unlock the user";
         let found = warning(format!("user {user} has reached its daily limit for {}", limit.what()));
         items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
     }
     if let rest @ 1.. = limited.count() {
-        items.push(warning(format!("more users that reached a limit: {rest}")).next("see the journal", "journal tail"));
+        items.push(
+            warning(format!("other users who have reached a limit: {rest}")).next("see the journal", "journal tail"),
+        );
     }
     items
 }
@@ -134,9 +136,12 @@ fn of_message(message: &MessageView) -> AttentionItem {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
             (Severity::Warn, Topic::Pool, "check the top users on those days, or simulate a larger quota", command)
         }
-        Category::OrphanSlave => {
-            (Severity::Warn, Topic::Slave, "move it into a pool", with_name("slave move", &message.slave, "--to POOL"))
-        }
+        Category::OrphanSlave => (
+            Severity::Warn,
+            Topic::Slave,
+            "move the slave into a pool",
+            with_name("slave move", &message.slave, "--to POOL"),
+        ),
     };
     let name = match topic {
         Topic::Pool => &message.pool,
@@ -196,7 +201,7 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             }
             MAX_PER_KIND => {
                 items.push(
-                    item(severity, topic, kind, "the forecast has more items like this")
+                    item(severity, topic, kind, "the forecast lists more items of this kind")
                         .next("see the forecast", "status -o json"),
                 );
             }

@@ -19,7 +19,10 @@ pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::F
     let left = span(at.0.saturating_sub(now.0));
     let used_up = |what: &str, quota: Quota| {
         let [used, quota, pace] = [quota.used_bytes, quota.quota_bytes, quota.bytes_per_hour].map(human);
-        format!("{what} {name} has used {used} of {quota} today, and at {pace} an hour the rest will last {left}.")
+        format!(
+            "{what} {name} has used {used} of {quota} today, and at {pace} per hour the remaining quota will last \
+            {left}."
+        )
     };
     let (kind, text) = match basis {
         Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
@@ -37,8 +40,8 @@ pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::F
         Basis::Seats { count, peak, peak_before } => (
             ForecastKind::Seats,
             format!(
-                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats. At that rate they will \
-                     run out in {left}."
+                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats. At that rate, seats \
+                 will run out in {left}."
             ),
         ),
         Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) expires in {left}.", hex(&id[..4]))),

@@ -84,7 +84,7 @@ pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
         return Err(BadRequest::BadQuery { name: "sort", what: format!("the only supported order is {order}") }.into());
     }
     if query.after.is_some() {
-        return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has only one page".to_owned() }.into());
+        return Err(BadRequest::BadQuery { name: "after", what: "sorted lists cannot be paginated".to_owned() }.into());
     }
     Ok(Some(query.limit.unwrap_or(MAX_PAGE_SIZE)))
 }

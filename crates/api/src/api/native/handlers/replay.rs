@@ -128,12 +128,12 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
         notes.push(format!(
-            "On {days}, usage is not known per slave, so it does not move to another pool with a slave."
+            "Per-slave usage is unavailable for {days}, so that usage stays in its original pool when a slave is moved."
         ));
     }
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
     if known > from && !notes.is_empty() {
-        notes.push(format!("Usage is known only since {known}."));
+        notes.push(format!("No usage data is available before {known}."));
     }
     Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
 }
@@ -174,7 +174,7 @@ fn not_replayed(before: &State, after: &State) -> Vec<String> {
     if license::seats(before) != license::seats(after) {
         let limit = license::seats(after).map_or("any number".to_owned(), |seats| seats.total.to_string());
         let taken = after.accounts.seats_taken;
-        notes.push(format!("Accounts are not replayed. Licenses would allow {limit}, and there are {taken} now."));
+        notes.push(format!("Accounts are not replayed. The licenses would allow {limit}, and {taken} are in use now."));
     }
     notes
 }

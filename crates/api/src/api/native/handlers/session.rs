@@ -207,7 +207,8 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 fn wait_time(wait_ms: u64) -> Result<Duration> {
     if wait_ms > MAX_WAIT_MS {
         return Err(bad_body(format!(
-            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request, which keeps its place in the queue"
+            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request, and you will keep your place \
+             in the queue"
         )));
     }
     Ok(Duration::from_millis(wait_ms))
@@ -220,7 +221,7 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     let over = match request.over.as_deref() {
         None | Some("clamp") => OverflowPolicy::Clamp,
         Some("refuse") => OverflowPolicy::Refuse,
-        Some(_) => return Err(bad_body("over must be clamp or refuse")),
+        Some(_) => return Err(bad_body("`over` must be `clamp` or `refuse`")),
     };
     let token = if request.token && !call.head.dry_run { Some(new_token()?) } else { None };
     let command = Checkout {

@@ -27,7 +27,7 @@ pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<Att
     for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
         items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
         items.extend(alike.get(per_kind).map(|(_, next)| {
-            let text = format!("{} more source items like this", alike.len() - per_kind);
+            let text = format!("{} more items of this kind for other sources", alike.len() - per_kind);
             item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
         }));
     }
@@ -82,7 +82,7 @@ fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
         about(name, Severity::Warn, "source_silent", &text, "start its agent, or forget the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
         let text = format!("the agent cannot read it ({})", source.problem.replace('_', " "));
-        about(name, Severity::Warn, "source_failing", &text, "run `source check` on its agent's machine")
+        about(name, Severity::Warn, "source_failing", &text, "run `source check` on the agent's machine")
     } else {
         return None;
     };
