@@ -92,7 +92,7 @@ fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
 
     set_lookups(&cluster, "working");
     status_says(&cluster, "name servers", 0);
-    logs(&cluster.nodes[0], "the lookup of a peer's host name works again");
+    logs(&cluster.nodes[0], "a peer's host name resolves again");
 }
 
 #[test]

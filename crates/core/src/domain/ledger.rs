@@ -301,8 +301,8 @@ pub fn known_rules(rules: u32) -> Result<(), Malformed> {
         return Ok(());
     }
     Err(Malformed::Value(format!(
-        "the cluster has adopted rules {rules}, but this build supports only rules {NEWEST_RULES}; install the \
-         newer build that the other nodes run"
+        "the cluster has adopted rules version {rules}, but this build supports only up to version {NEWEST_RULES}; \
+         install the newer build that the other nodes run"
     )))
 }
 

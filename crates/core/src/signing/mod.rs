@@ -103,12 +103,13 @@ impl LicenseError {
             LicenseError::BadClaims { .. } => "ask the issuer to correct the claim and sign the license again",
             LicenseError::OtherSite { .. } => "send the issuer the output of `quartermaster cluster site`",
             LicenseError::Vendor(Format::Redis) => {
-                "keep it on its server and monitor that as a source (docs/sources.md), or restate its terms in a license \
-                 of your own: quartermaster license sign --format redis"
+                "keep the license on its server and monitor that server as a source (docs/sources.md), or restate its \
+                 terms in a license of your own: quartermaster license sign --format redis"
             }
             LicenseError::Vendor(_) => {
-                "keep it on its server and monitor that as a source (docs/sources.md), or sign its terms with a key of \
-                 your own: quartermaster license sign --format splunk|elastic --key KEY --claims FILE"
+                "keep the license on its server and monitor that server as a source (docs/sources.md), or sign its \
+                 terms with a key of your own: quartermaster license sign --format splunk|elastic --key KEY \
+                 --claims FILE"
             }
         }
     }

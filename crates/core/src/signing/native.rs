@@ -356,7 +356,7 @@ fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseError> {
     let seat_type = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
     let description = fields.line("description")?.unwrap_or_else(|| seat_type.clone());
     let count = fields.number("count", MAX_SEATS)?.filter(|count| *count > 0);
-    let count = u64::from(count.ok_or_else(|| bad("seats.count", "expected a number of seats of at least 1"))?);
+    let count = u64::from(count.ok_or_else(|| bad("seats.count", "expected at least 1 seat"))?);
     let workers = u64::from(fields.number("workers", MAX_SEATS)?.unwrap_or(0));
     let can_choose_workers = fields.flag("can_choose_workers")?.unwrap_or(true);
     let audited = fields.flag("audited")?.unwrap_or(false);

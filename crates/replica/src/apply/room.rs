@@ -49,13 +49,13 @@ struct Now {
 enum Kept {
     #[error("drop_when_full is off")]
     TurnedOff,
-    #[error("dropping requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
+    #[error("dropping records requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
     OldRules,
     #[error("dropping all but the last four days would not free enough space")]
     NotEnough,
     #[error("a backup or snapshot in progress still uses the files")]
     Linked,
-    #[error("the last drop did not free enough space")]
+    #[error("dropping records did not free enough space last time")]
     NotFreed,
     #[error("a checkpoint must be written first")]
     NoCheckpoint,

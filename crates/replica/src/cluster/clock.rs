@@ -319,7 +319,8 @@ impl ClockState {
         } else if wall < natural {
             natural_or_slower(self.last, elapsed, wall)
         } else if self.step_ms(now).is_some_and(|step| !self.is_too_far(step)) {
-            tracing::warn!(cluster = %natural, clock = %wall, "stepping cluster time to the majority's clocks");
+            tracing::warn!(cluster = %natural, clock = %wall, "stepping cluster time to match the clocks \
+                of the majority");
             self.stepping = Some(wall);
             wall
         } else if ahead > FREE_STEP_MS {

@@ -167,11 +167,15 @@ async fn ask_for_stamp(shared: &Shared, leader: u64) {
 /// Returns a warning for the operator if the clocks need attention.
 fn problem(shared: &Shared) -> Option<&'static str> {
     let Clocks::Agree(ahead) = shared.clock.clocks()? else {
-        return Some("no majority of the nodes' clocks agree, so cluster time may be wrong: correct the clocks");
+        return Some(
+            "the nodes' clocks disagree and no majority has the same time, so cluster time may be wrong: \
+            correct the clocks",
+        );
     };
     if must_be_set(shared.clock.behind_ms().saturating_add(ahead), shared.published.newest().state.rules) {
         return Some(
-            "cluster time is far from the nodes' clocks: correct them, or run `quartermaster cluster time --accept`",
+            "cluster time is far from the nodes' clocks: correct the clocks, or run `quartermaster cluster time \
+             --accept`",
         );
     }
     (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock differs greatly from the majority: correct it")

@@ -198,7 +198,9 @@ async fn check_harmless(
 ) -> Result<BTreeSet<u64>, Unavailable> {
     let harm = |synced: &BTreeSet<u64>| {
         if let Some(node) = needed.filter(|node| !synced.contains(node)) {
-            return Some(format!("node {node} does not acknowledge writes: it is down, behind, or its disk hangs"));
+            return Some(format!(
+                "node {node} does not acknowledge writes: it is down or lagging, or its disk is unresponsive"
+            ));
         }
         [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
             let live = voters.intersection(synced).count();
@@ -260,7 +262,7 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
         return change_result(raft.write_blank().await);
     }
     if !is_live(shared, raft, node) {
-        return Err(refused(format!("node {node} is down, or its disk hangs")));
+        return Err(refused(format!("node {node} is down, or its disk is unresponsive")));
     }
     check_harmless(raft, Some(node), &voters, &voters).await?;
     // A node that has just started may not have reached its peers yet, so give it time.

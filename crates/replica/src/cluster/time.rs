@@ -90,7 +90,10 @@ fn disagreement(node: u64, members: &[MemberStatus]) -> String {
         Some(format!("{} has {}", member.member.name, Moment(wall.0.saturating_add_signed(ahead))))
     });
     let clocks: Vec<String> = clocks.collect();
-    format!("no majority of the nodes' clocks agree; correct them first: {}", clocks.join(", "))
+    format!(
+        "the nodes' clocks disagree, and no majority has the same time; correct the clocks first: {}",
+        clocks.join(", ")
+    )
 }
 
 #[cfg(test)]

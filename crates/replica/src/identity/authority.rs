@@ -133,7 +133,7 @@ impl ClusterCa {
         let name = common_name(&certificate)?;
         let cluster = name
             .strip_prefix(AUTHORITY_NAME)
-            .ok_or_else(|| IdentityError::unusable("authority", "its certificate names no cluster"))?
+            .ok_or_else(|| IdentityError::unusable("authority", "its certificate does not identify a cluster"))?
             .to_owned();
         let issuer =
             Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| IdentityError::unusable("authority", error))?;
@@ -255,7 +255,7 @@ pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature
             return Ok(());
         }
     }
-    Err(IdentityError::unusable("signature", "it was not made by this cluster's CA"))
+    Err(IdentityError::unusable("signature", "it was not signed by this cluster's CA"))
 }
 
 fn is_reserved(host: &str) -> bool {

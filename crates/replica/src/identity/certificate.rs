@@ -64,8 +64,8 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
     });
     match (peers.next(), peers.next()) {
         (Some(peer), None) => Ok(peer),
-        (None, _) => Err(IdentityError::unusable("certificate", "it names no node")),
-        (Some(_), Some(_)) => Err(IdentityError::unusable("certificate", "it names several nodes")),
+        (None, _) => Err(IdentityError::unusable("certificate", "it does not identify a node")),
+        (Some(_), Some(_)) => Err(IdentityError::unusable("certificate", "it identifies more than one node")),
     }
 }
 

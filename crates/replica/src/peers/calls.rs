@@ -162,7 +162,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
                 error = read_responses(&peer, &pending, reader) => error,
             };
             if error != LinkError::Closed {
-                tracing::info!(node = peer.node, %error, "lost the call connection to a peer");
+                tracing::info!(node = peer.node, %error, "lost the RPC connection to a peer");
             }
             peer.record_failure();
             error

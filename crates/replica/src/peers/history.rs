@@ -55,7 +55,7 @@ pub enum Conflict {
     #[error("its data is an old copy from the time when it was the only voter")]
     RolledBack,
     /// The node cannot present a bootstrap mark.
-    #[error("it runs version 0.3 or older, and the cluster has adopted rules 8")]
+    #[error("it runs version 0.3 or older, and the cluster has adopted rules version 8")]
     Unmarked,
 }
 

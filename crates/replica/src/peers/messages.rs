@@ -111,7 +111,7 @@ pub enum Rejected {
     #[error("the certificate belongs to node {0}, not to the node named in the greeting")]
     OtherCertificate(u64),
     /// The caller is not a member.
-    #[error("it does not know this node as a member")]
+    #[error("it does not recognize this node as a member")]
     NoMember,
     /// Too many connections.
     #[error("it has too many connections")]

@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Instructions for replacing a node that lost acknowledged data. They name commands, so that no manual is needed.
-pub const REPLACE: &str = "to replace this node, move its data directory away, run `quartermaster cluster prepare --replace HOST`, \
-     and start the node with the new prepared file";
+pub const REPLACE: &str = "to replace this node, move its data directory aside, run `quartermaster cluster prepare \
+    --replace HOST`, and start the node with the new prepared file";
 
 /// A storage error: what is wrong, where, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -82,7 +82,7 @@ async fn a_leader_whose_disk_hangs_hands_over_and_can_be_removed() {
     hang(&one, true);
     until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
     reports(&two, 1..=3).await;
-    assert!(is_refused(&two.replica.transfer(one.id, long_deadline()).await, "hangs"));
+    assert!(is_refused(&two.replica.transfer(one.id, long_deadline()).await, "unresponsive"));
     assert!(is_refused(&two.replica.remove(three.id, long_deadline()).await, "only 1 of 2 voters would be live"));
     two.replica.remove(one.id, long_deadline()).await.unwrap();
     reports(&three, 4..=5).await;

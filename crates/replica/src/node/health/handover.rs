@@ -37,7 +37,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
 
 /// Returns the reason why a node should not be the leader, if any.
 fn fault(health: &NodeHealth) -> Option<&'static str> {
-    let hangs = health.disk_hangs().map(|_| "this node's disk hangs");
+    let hangs = health.disk_hangs().map(|_| "this node's disk is unresponsive");
     hangs.or((!health.damaged_files.is_empty()).then_some("this node has damaged files"))
 }
 

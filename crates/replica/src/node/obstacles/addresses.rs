@@ -107,7 +107,7 @@ fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet
     }
     for LookupProblem { host, .. } in before {
         if hosts.contains(host) && now.iter().all(|problem| problem.host != *host) {
-            tracing::info!(host, "the lookup of a peer's host name works again");
+            tracing::info!(host, "a peer's host name resolves again");
         }
     }
 }
