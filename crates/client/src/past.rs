@@ -43,7 +43,7 @@ impl Client {
     pub(crate) fn dated(&self, request: Request) -> Result<Request, ClientError> {
         let request = request.maybe("at", self.past.as_ref().map(|past| &past.when));
         if request.has_query("at") && !request.is_read() {
-            return Err(ClientError::Config("cannot send a write as of an earlier time".to_owned()));
+            return Err(ClientError::Config("cannot write while viewing an earlier state".to_owned()));
         }
         Ok(request)
     }

@@ -155,7 +155,7 @@ impl Client {
                 ))));
             }
             Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
-            Err(_) => return AttemptResult::Lost("no response in time".to_owned()),
+            Err(_) => return AttemptResult::Lost("timed out waiting for a response".to_owned()),
         };
         let name = display_url(&self.inner.nodes[node]);
         let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));

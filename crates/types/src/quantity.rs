@@ -34,7 +34,8 @@ pub enum QuantityError {
     Malformed(String),
     /// The point could be either a decimal point or a thousands separator.
     #[error(
-        "ambiguous size `{}`: the point could be a thousands separator; omit it, or use one or two decimals and a unit",
+        "ambiguous size `{}`: the decimal point could be a thousands separator; omit it, or use one or two decimals \
+         and a unit",
         .0.escape_debug()
     )]
     Ambiguous(String),

@@ -234,7 +234,7 @@ impl Meter {
                 tracing::error!(
                     sequence = report.sequence,
                     reason,
-                    "{REFUSED} is full: move it away; the report stays in the spool until then"
+                    "{REFUSED} is full: move it aside; the report stays in the spool until then"
                 );
                 Ok(false)
             }

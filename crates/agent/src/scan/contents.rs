@@ -340,7 +340,8 @@ impl<'a> Lookup<'a> {
             tracing::warn!(
                 path = %self.found.path.display(),
                 bytes = size,
-                "this file starts like a deleted file that was already counted; treating it as an older copy and skipping it"
+                "this file begins with the same content as a deleted file that was already counted; treating it as an \
+                 older copy and skipping it"
             );
             return Ok(Known::UpTo(size, id));
         }

@@ -90,7 +90,7 @@ impl Login {
         if stamps != self.read {
             for path in self.files.iter().filter(|path| path.is_file()) {
                 if let Err(error) = watched::open(path).and_then(|file| file.sync()) {
-                    tracing::debug!(path = %path.display(), %error, "cannot sync the file with a credential");
+                    tracing::debug!(path = %path.display(), %error, "cannot sync the credential file");
                 }
             }
         }

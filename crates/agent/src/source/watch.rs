@@ -86,7 +86,8 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     match sent {
         Ok(()) => Ok(read),
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
-            "this user may not report on the source {}: it needs the reporter role, and must be unbound or bound to it with --source",
+            "this user may not report on the source {}: it needs the reporter role, and must be either unrestricted \
+             or bound to that source with --source",
             read.name
         ))),
         Err(error) => Err(AgentError::Client(error)),

@@ -119,7 +119,7 @@ impl fmt::Display for ProofError {
                 write!(f, "{held} seats or workers are held or borrowed, but the licenses grant only {licensed}")
             }
             ProofError::NotBorrowed => f.write_str("the seat is not borrowed, or its license does not allow borrowing"),
-            ProofError::SeatEnded { at } => write!(f, "the seat ended at {at}"),
+            ProofError::SeatEnded { at } => write!(f, "the session ended at {at}"),
             ProofError::WrongClock { cluster } => {
                 write!(f, "this machine's clock differs from cluster time ({cluster}) by more than a day")
             }

@@ -19,7 +19,7 @@ pub struct LoginAnswer {
     pub username: String,
     /// The time at which the token expires.
     pub expires: Option<Timestamp>,
-    /// Notices that valid and expired licenses show to users at login.
+    /// Notices from valid and expired licenses, to be shown to users at login.
     pub notices: Vec<String>,
 }
 
@@ -36,7 +36,7 @@ pub struct Identity {
     pub token_id: Option<u64>,
     /// The roles assigned to the user.
     pub roles: Vec<String>,
-    /// The groups that the user belongs to. The user also has their roles.
+    /// The groups that the user belongs to. The user inherits the roles of these groups.
     pub groups: Vec<String>,
     /// The combined rights of the user's roles and groups.
     pub rights: Vec<String>,
@@ -45,7 +45,7 @@ pub struct Identity {
     /// The only source that the user may report on; absent if the user is not restricted to a source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Notices that licenses show to users at login.
+    /// Notices from licenses, to be shown to users at login.
     pub notices: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ pub struct User {
     pub name: String,
     /// The roles assigned to the user.
     pub roles: Vec<String>,
-    /// The groups that the user belongs to. The user also has their roles.
+    /// The groups that the user belongs to. The user inherits the roles of these groups.
     pub groups: Vec<String>,
     /// True if the account is disabled.
     pub disabled: bool,

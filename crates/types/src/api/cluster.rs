@@ -28,7 +28,7 @@ pub struct Cluster {
     /// True if the responding node was removed from the cluster; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
-    /// The Raft term. It is 0, which is never a leader's term, in a response to a query with `at`.
+    /// The Raft term. Responses to queries with `at` report 0, which is never a leader's term.
     pub term: u64,
     /// The members of the cluster.
     pub members: Vec<Member>,
@@ -39,7 +39,7 @@ pub struct Cluster {
     /// The current cluster time.
     pub time: Timestamp,
     /// Offset of the clocks of a majority of nodes from cluster time, in milliseconds; positive if the clocks are
-    /// ahead. Null if no majority agrees.
+    /// ahead. Null unless a majority of the clocks agree.
     pub clocks_ahead_ms: Option<i64>,
     /// True if cluster time is so far off that an administrator must set it.
     #[serde(default)]
@@ -137,7 +137,7 @@ pub struct Member {
     /// version 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lookup_problems: Vec<LookupProblem>,
-    /// Time for which the node's disk has been unresponsive, in milliseconds; absent while the disk responds.
+    /// How long the node's disk has been unresponsive, in milliseconds; absent while the disk responds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_hangs_ms: Option<u64>,
     /// The names of the first few damaged files on the node; absent if none are known.

@@ -19,7 +19,7 @@ pub struct ErrorDetail {
     pub code: String,
     /// A human-readable message.
     pub message: String,
-    /// The numbers and names that appear in the message.
+    /// The values mentioned in the message, as structured data.
     pub numbers: Value,
     /// A suggestion for resolving the error.
     pub hint: String,

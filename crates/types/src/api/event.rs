@@ -18,7 +18,7 @@ macro_rules! events {
         #[serde(tag = "event", rename_all = "snake_case")]
         pub enum Event {
             $($(#[$doc])* #[cfg_attr(not(feature = "server"), non_exhaustive)] $name { $($field: $type),* },)*
-            /// An event that this version does not know.
+            /// An event that this version does not recognize.
             #[serde(other)]
             Other,
         }
@@ -167,7 +167,7 @@ events! {
     OutageEnded { began: Timestamp, ended: Timestamp }
     /// Leases of seats or queue entries were extended after an outage.
     SeatsExtended { seats: Vec<u64> }
-    /// Seats or queue entries ended.
+    /// Sessions or queue entries ended.
     SeatsEnded { seats: Vec<u64>, cause: String }
     /// Seats were reserved for a user or a group.
     SeatsReserved { r#type: String, r#for: String, seats: u64 }

@@ -93,7 +93,7 @@ pub struct Origin {
     pub request_id: String,
     /// The client's address.
     pub address: String,
-    /// The name that the client gave for itself.
+    /// The name that the client reported.
     pub client: String,
     /// The reason that the caller gave, if any.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -210,7 +210,7 @@ pub struct RecordedRefusal {
     pub code: String,
     /// A human-readable message.
     pub message: String,
-    /// The numbers and names that appear in the message, as `Refusal` defines them for this code.
+    /// The values mentioned in the message, as `Refusal` defines them for this code.
     pub numbers: Value,
 }
 

@@ -96,7 +96,7 @@ pub enum Term {
         can_choose_workers: bool,
         /// True if use of the seats is audited.
         audited: bool,
-        /// The size in bytes from which use is audited, if `audited` is true.
+        /// The size threshold for auditing, in bytes, if `audited` is true.
         audit_threshold_bytes: u64,
     },
     /// A limit on the number of user accounts.

@@ -19,7 +19,8 @@ pub struct Pool {
     pub active: bool,
     /// The configured quota in bytes per day; null for `MAX`.
     pub quota_bytes: Option<u64>,
-    /// The effective quota in bytes per day. For `MAX`, this is the part of the stack's volume that other pools leave.
+    /// The effective quota in bytes per day. For `MAX`, this is the part of the stack's volume that is not allocated to
+    /// other pools.
     pub effective_quota_bytes: u64,
     /// Bytes used on the current license day.
     pub used_bytes: u64,

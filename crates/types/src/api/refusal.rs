@@ -9,7 +9,7 @@ use super::Timestamp;
 
 macro_rules! refusals {
     ($($name:ident = $code:literal { $($field:ident: $type:ty),* })*) => {
-        /// The code and the numbers of an error that results from a rule refusing a command.
+        /// The error code and associated values for a command that a rule refused.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
         #[cfg_attr(not(feature = "server"), non_exhaustive)]

@@ -26,8 +26,8 @@ pub struct SeatType {
     pub kept: u64,
     /// Number of seats in use that are borrowed.
     pub borrowed: u64,
-    /// Number of borrow proofs that are still valid although their seats have ended. They count against `borrow_seats`.
-    /// Absent if there are none.
+    /// Number of borrow proofs that are still valid although their sessions have ended. They count against
+    /// `borrow_seats`. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proofs_without_seat: Option<u64>,
     /// Number of clients in the queue.
@@ -46,7 +46,7 @@ pub struct SeatType {
     pub fixed_workers: Option<u64>,
     /// True if use of the seats is audited.
     pub audited: bool,
-    /// The size in bytes from which use is audited, if `audited` is true.
+    /// The size threshold for auditing, in bytes, if `audited` is true.
     pub audit_threshold_bytes: u64,
     /// The expiry time of the type's longest-running license; null if that license is perpetual.
     pub expires: Option<Timestamp>,
@@ -118,7 +118,7 @@ pub struct Seat {
     pub user: String,
     /// The client's address.
     pub address: String,
-    /// The name that the client gave for itself.
+    /// The name that the client reported.
     pub client: String,
     /// Number of workers held or, for a queue entry, the maximum number requested.
     pub workers: u64,

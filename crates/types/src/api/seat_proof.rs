@@ -46,7 +46,7 @@ pub struct SeatStatement {
     /// The seat type.
     #[serde(rename = "type")]
     pub product: String,
-    /// The name that the client gave for itself.
+    /// The name that the client reported.
     pub client: String,
     /// Number of workers that the seat holds.
     pub workers: u64,
@@ -65,8 +65,7 @@ pub struct SeatStatement {
     pub held_workers: u64,
     /// The ids of the licenses that the seat counts against.
     pub licenses: Vec<String>,
-    /// The time from which the licenses no longer have capacity for the seat, if that is before the last of them
-    /// expires.
+    /// The time at which the licenses stop covering the seat, if this happens before the last of them expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
 }

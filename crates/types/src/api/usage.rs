@@ -49,7 +49,8 @@ pub struct UsageDay {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageRow {
-    /// The pool, stack, slave, sourcetype, host, source or index. The empty name stands for usage that had none.
+    /// The pool, stack, slave, sourcetype, host, source or index. An empty name stands for usage without a value for
+    /// this dimension.
     pub name: String,
     /// Bytes used.
     pub used_bytes: u64,

@@ -133,7 +133,7 @@ impl<'a> Reading<'a> {
         }
         result.map(|()| match () {
             () if self.is_full() => None,
-            () if cursor.seen.is_empty() && cursor.offset > 0 => Some("none of its lines is a usage line"),
+            () if cursor.seen.is_empty() && cursor.offset > 0 => Some("it contains no usage lines"),
             () if cursor.offset < file.length => Some("its last line is incomplete and will be counted once it ends"),
             () => None,
         })
@@ -235,7 +235,11 @@ impl<'a> Reading<'a> {
             );
         }
         if let Tally(lines @ 1.., bytes) = self.left_out {
-            tracing::warn!(lines, bytes, "skipped lines that license usage logs contained before their watch started");
+            tracing::warn!(
+                lines,
+                bytes,
+                "skipped lines that were already in the license usage logs when the watch started"
+            );
         }
         if let Tally(lines @ 1.., bytes) = self.known {
             tracing::info!(lines, bytes, "skipped duplicate lines in license usage logs");
