@@ -164,10 +164,10 @@ fn each_of_three_disks_can_be_rescued_alone() {
     report(&cluster, 1..=50);
     let members: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data.clone()).collect();
     let refused = rescue(&cluster, &members[0]).output().expect("it runs");
-    assert!(text(&refused).contains("another node uses"), "{}", text(&refused));
+    assert!(text(&refused).contains("another node is using"), "{}", text(&refused));
     cluster.nodes[0].kill();
     let refused = rescue(&cluster, &members[0]).output().expect("it runs");
-    assert!(text(&refused).contains("responds at"), "{}", text(&refused));
+    assert!(text(&refused).contains("is still responding at"), "{}", text(&refused));
     cluster.nodes.iter_mut().for_each(Node::kill);
 
     let before: Vec<Node> = std::mem::take(&mut cluster.nodes);

@@ -86,7 +86,7 @@ fn reload(cluster: &Cluster, index: usize, from: &Path) {
     signal(node.pid(), "HUP");
     wait_for("the certificates are read again", || {
         let log = node.log_text()[before..].to_owned();
-        if log.contains("reloaded the certificate for other nodes") { Ok(()) } else { Err(log) }
+        if log.contains("reloaded the peer certificate") { Ok(()) } else { Err(log) }
     });
 }
 

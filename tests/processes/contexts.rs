@@ -249,7 +249,7 @@ fn hints_refer_to_the_address_ca_and_credentials_that_were_given() {
     let login = format!("login {own} --user {ADMIN} --password-file password --out token");
     check(login, 0, "now using context test");
     check("token revoke login".to_owned(), 0, "token");
-    check("pool list".to_owned(), 4, "the login of context test is no longer valid");
+    check("pool list".to_owned(), 4, "the login for context test is no longer valid");
 }
 
 #[test]

@@ -213,7 +213,7 @@ fn the_leader_rejects_a_rolled_back_disk() {
     wait_for("the node stays down, or the leader refuses it", || {
         let leader_log = cluster.nodes[leader].log_text()[from..].to_owned();
         let victim_log = cluster.nodes[victim].log_text()[own..].to_owned();
-        let down = victim_log.contains("disk was rolled back") && victim_log.contains("stays down");
+        let down = victim_log.contains("disk was rolled back") && victim_log.contains("cannot continue");
         if down || leader_log.contains("the peer has lost log entries") { Ok(()) } else { Err(tail(&victim_log)) }
     });
     cluster.report("SINCE", 1);
@@ -242,7 +242,7 @@ fn two_processes_do_not_share_a_directory() {
     twin.start();
     let status = twin.wait_for_exit();
     assert!(!status.success());
-    assert!(twin.log_text().contains("another node uses"), "{}", twin.log_text());
+    assert!(twin.log_text().contains("another node is using"), "{}", twin.log_text());
     cluster.report("STILL-THERE", 1);
 }
 

@@ -14,7 +14,7 @@ fn a_dev_node_has_a_license_and_leaves_no_files() {
     node.arguments = vec!["--dev".to_owned()];
     let passwords = [(); 2].map(|()| {
         node.start();
-        logs(&node, "signs more licenses");
+        logs(&node, "sign more licenses");
         let log = node.log_text();
         let password = log.split_once(", password ").and_then(|(_, rest)| rest.lines().next()).expect("a password");
         let file = folder.path().join("password").display().to_string();

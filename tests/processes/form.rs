@@ -24,9 +24,9 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
 
     trio.nodes[0].kill();
     fs::remove_dir_all(&trio.nodes[0].data).expect("removed");
-    is_refused(&mut trio.nodes[0], "was formed before");
+    is_refused(&mut trio.nodes[0], "was set up before");
     fs::remove_file(trio.setup("127.0.0.1.formed")).expect("removed");
-    is_refused(&mut trio.nodes[0], "was formed before");
+    is_refused(&mut trio.nodes[0], "was set up before");
     fs::write(trio.setup("127.0.0.1.formed"), "").expect("written");
     wait_for("the removal", || {
         let output = trio.cli(&trio.nodes[1], &["cluster", "remove", "1", "--yes"]);

@@ -45,7 +45,7 @@ fn a_lockout_is_visible_journaled_and_can_be_lifted() {
         });
     }
     assert_eq!(login(&cluster, 2, "jane", password, "192.0.2.1"), 200, "clients behind a trusted proxy are told apart");
-    assert!(text(&cluster.cli(&["user", "show", "jane"])).contains("locked out from 192.0.2.7 since "));
+    assert!(text(&cluster.cli(&["user", "show", "jane"])).contains("locked out from 192.0.2.7 between "));
 
     text(&cluster.cli(&["user", "unlock", "jane"]));
     for index in [0, 1, 2] {

@@ -172,7 +172,7 @@ fn an_interrupted_init_is_repeated_and_removes_no_other_ca() {
     // In the marker, in the CA's certificate, and in a database.
     for blocks in [0, 1, 4] {
         interrupt(blocks, &init(&data));
-        says(&serve(&node), 2, "was interrupted: run it again");
+        says(&serve(&node), 2, "was interrupted: run the command again");
     }
 
     fs::remove_dir_all(&operator).expect("removed");
@@ -203,7 +203,7 @@ fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_aga
     let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
     let place = ["--data-dir", &data, "--node-name", "n2", "--peer", &peer, "--api", &api];
     interrupt(4, &[&["cluster", "join", "--ticket", &text(&ticket)][..], &place].concat());
-    says(&serve(&node), 2, "was interrupted: run it again");
+    says(&serve(&node), 2, "was interrupted: run the command again");
 
     restart(&mut cluster, 1);
     says(&cluster.join_with(&ticket, &cluster.new_node("elsewhere")), 1, "the cluster rejected this node");

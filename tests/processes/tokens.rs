@@ -139,5 +139,5 @@ fn an_expired_stored_login_is_reported_as_expired() {
     .unwrap();
     let output = run(&cluster, "pool list");
     assert_eq!(output.status.code(), Some(4));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("the login of context a expired at 2020"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("the login for context a expired at 2020"), "{output:?}");
 }

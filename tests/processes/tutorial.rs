@@ -35,7 +35,7 @@ fn the_tutorial_works_as_it_is_written() {
     fs::create_dir(&node.data).expect("a directory");
     node.arguments = vec!["--dev".to_owned()];
     node.start();
-    logs(&node, "signs more licenses");
+    logs(&node, "sign more licenses");
     let log = node.log_text();
     let password = log.split_once(", password ").and_then(|(_, rest)| rest.lines().next()).expect("a password");
     fs::write(folder.path().join("typed"), password).expect("written");

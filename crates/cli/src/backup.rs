@@ -79,7 +79,7 @@ impl BackupCommand {
                 let head = verify(&file, &file, authority).await?;
                 context.out.one(&head_json(&head), &HEAD)?;
                 context.out.say(if is_signed {
-                    "the backup is intact, can be loaded, and was signed by a node of this CA"
+                    "the backup is intact, can be loaded, and was signed by a node with a certificate from this CA"
                 } else {
                     "the backup is intact and can be loaded; add --ca FILE to verify its signature"
                 });

@@ -25,7 +25,7 @@ pub(super) struct ClientOptions {
     /// Nodes of the cluster; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
     #[arg(long, global = true, env = "QUARTERMASTER_ADDR", value_name = "URL[,URL…]", value_delimiter = ',')]
     addr: Vec<String>,
-    /// PEM file with the CA that verifies the nodes [default: the system's]
+    /// PEM file with the CA certificate used to verify the nodes [default: the system's trusted CAs]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
     /// HTTP proxy to connect through, such as http://proxy.example:3128; HTTPS_PROXY is ignored
@@ -34,16 +34,16 @@ pub(super) struct ClientOptions {
     /// The user to sign in as
     #[arg(long, global = true, env = "QUARTERMASTER_USER", value_name = "NAME")]
     user: Option<String>,
-    /// File with the user's password, - for standard input; without it you are prompted
+    /// File with the user's password, or - for standard input [default: prompt]
     #[arg(long, global = true, env = "QUARTERMASTER_PASSWORD_FILE", value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// File with a token, - for standard input; instead of user and password
+    /// File with a token to use instead of a user name and password, or - for standard input
     #[arg(long, global = true, env = "QUARTERMASTER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The stored login to use [default: the current one]
     #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
     context: Option<String>,
-    /// How long to try in total, such as 500ms, 15s or 2m
+    /// Total time to keep trying, such as 500ms, 15s or 2m
     #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = warnings::parse_duration, default_value = "15s")]
     timeout: Duration,
     /// Reason for the change, such as "order 4711"; the journal records it
@@ -152,8 +152,8 @@ impl ClientOptions {
             (Some((name, stored)), _) if self.uses_stored_token() => {
                 let message = match stored.expires.filter(|expires| expires.millis() <= super::now().0) {
                     // The node cannot report this itself, because it may already have deleted the token.
-                    Some(expires) => format!("the login of context {name} expired at {expires}"),
-                    None => format!("the login of context {name} is no longer valid"),
+                    Some(expires) => format!("the login for context {name} expired at {expires}"),
+                    None => format!("the login for context {name} is no longer valid"),
                 };
                 let context = if self.context_name().is_some() { format!(" --context {name}") } else { String::new() };
                 Failure::new(failure.exit, message).hint(format!("sign in again: quartermaster login{context}"))

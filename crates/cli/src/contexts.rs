@@ -105,7 +105,7 @@ impl Contexts {
         // The parser's own message would quote the line, which may hold a token.
         toml::from_str(&toml_file::read(&path)?).map_err(|_quotes_the_line| {
             Failure::usage(format!("{} is damaged", path.display()))
-                .hint("repair it, or move it away and run `quartermaster login`")
+                .hint("repair the file, or move it aside and run `quartermaster login`")
         })
     }
 
@@ -150,7 +150,7 @@ impl Contexts {
             // The value may be a token that was given instead of its file.
             let setting = if part.is_empty() { format!("{key}={value}") } else { key.to_owned() };
             Some(format!(
-                "warning: {setting} overrides {part}context {name} in this shell; run `unset {key}` to use it"
+                "warning: {setting} overrides {part}context {name} in this shell; run `unset {key}` to use the context"
             ))
         };
         candidates.into_iter().filter_map(warning).collect()
@@ -166,8 +166,9 @@ impl Contexts {
 pub(super) fn missing(name: &str) -> Failure {
     let failure = Failure::not_found(format!("context {name} not found"));
     if variable(CONTEXT_VARIABLE).is_some_and(|pinned| pinned == name) {
-        return failure
-            .hint(format!("{CONTEXT_VARIABLE} selects it: unset the variable, or see quartermaster context list"));
+        return failure.hint(format!(
+            "{CONTEXT_VARIABLE} selects this context: unset the variable, or see quartermaster context list"
+        ));
     }
     failure.hint("see quartermaster context list")
 }

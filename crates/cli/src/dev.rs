@@ -59,8 +59,10 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
         let ca = if has_tls { format!(" --ca {}", home.join("ca.pem").display()) } else { String::new() };
         let home = home.display();
         print::say(&format!(
-            "A temporary node is running; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  user {ADMIN}, password \
-             {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  Issuer   {home}/issuer.pem signs more licenses\n  CA       {home}/ca.pem verifies proofs and reports\n"
+            "A temporary node is running; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  \
+             user {ADMIN}, password {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  \
+             Issuer   {home}/issuer.pem (use it to sign more licenses)\n  CA       {home}/ca.pem (use it to verify \
+             proofs and reports)\n"
         ));
     });
     Ok(node::run(config)?)

@@ -58,10 +58,10 @@ pub(super) enum JournalCommand {
         /// Omit usage reports, heartbeats and other high-volume records
         #[arg(long)]
         audit: bool,
-        /// Only list records of this command, such as install_license
+        /// Only list records for this command, such as install_license
         #[arg(long)]
         kind: Option<String>,
-        /// Only list records of this user; use `system` for the cluster itself
+        /// Only list records of requests by this user; use `system` for the cluster itself
         #[arg(long, value_name = "USER")]
         actor: Option<String>,
         /// Only list records with this outcome: done, refused or repeated
@@ -80,7 +80,7 @@ pub(super) enum JournalCommand {
     },
     /// Check that all nodes have the same journal and no damaged files
     Verify {
-        /// Recompute the hash chains in this data directory of a stopped node instead (offline)
+        /// Instead, recompute the hash chains in a stopped node's data directory (offline)
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
         /// Check that the records up to this signed checkpoint are unchanged; exits with 6 otherwise

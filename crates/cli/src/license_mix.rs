@@ -42,8 +42,8 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
     lacks.extend((borrow_ms == 0 && better_borrow_ms > 0).then(|| "borrowing".to_owned()));
     (!lacks.is_empty()).then(|| {
         plain(&format!(
-            "warning: unlike {better_name}, license {name} does not cover {}. This restricts any program that is given \
-                 one of its seats of {product}. Ask the vendor for matching terms, or run {remove}",
+            "warning: unlike {better_name}, license {name} does not cover {}. This restricts any program that gets a \
+             seat of {product} from that license. Ask the vendor for matching terms, or run {remove}",
             lacks.join(" or ")
         ))
     })

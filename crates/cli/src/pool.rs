@@ -39,7 +39,7 @@ pub(super) enum PoolCommand {
         #[command(flatten)]
         search: Search,
     },
-    /// Show a pool and today's usage of each of its slaves
+    /// Show a pool and today's usage for each of its slaves
     Show {
         /// Pool name
         name: String,

@@ -56,10 +56,10 @@ pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Pat
             .hint("either history was rewritten, a restore lost records, or this is a different or older journal")
     })?;
     let checked = match (data_dir, found.and_then(|found| found.digest)) {
-        (Some(_), Some(_)) => "all records that are kept, from their bytes",
-        (Some(_), None) => "audit records, from their bytes; that day's usage was dropped",
-        (None, Some(_)) => "audit records and the stored digest, by the node that responded",
-        (None, None) => "audit records, by the node that responded; that day's usage was dropped",
+        (Some(_), Some(_)) => "all retained records, recomputed from their contents",
+        (Some(_), None) => "audit records, recomputed from their contents; that day's usage was dropped",
+        (None, Some(_)) => "audit records and the stored digest, as reported by the responding node",
+        (None, None) => "audit records, as reported by the responding node; that day's usage was dropped",
     };
     let output = json!({
         "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,

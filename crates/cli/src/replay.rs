@@ -33,7 +33,7 @@ const SEATS: [Field; 5] = [
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct Replay {
-    /// Only show how the change would have affected this many past days, such as 30d
+    /// Show how the change would have affected a recent period, such as 30d, without applying it
     #[arg(long, value_name = "DAYS", value_parser = days)]
     replay: Option<u64>,
 }

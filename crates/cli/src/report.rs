@@ -61,7 +61,8 @@ pub(super) struct Make {
     /// Count refusals without naming any users
     #[arg(long, conflicts_with = "person")]
     anonymous: bool,
-    /// End the journal excerpt after the last day; the report is smaller, but later checkpoints cannot be verified
+    /// End the journal excerpt after the last day; the report is smaller, but cannot be checked against later
+    /// checkpoints
     #[arg(long)]
     short_excerpt: bool,
 }

@@ -77,8 +77,8 @@ impl Serve {
 /// a disk would create a second cluster.
 fn empty_dir_hint(prepared: Option<&Path>) -> String {
     let next = match prepared {
-        Some(file) => format!("copy the file that it writes to {}", file.display()),
-        None => "pass the file that it writes to --prepared".to_owned(),
+        Some(file) => format!("copy the resulting file to {}", file.display()),
+        None => "pass the resulting file to --prepared".to_owned(),
     };
     format!(
         "for a new node, run `quartermaster cluster prepare HOST…` and {next}. If this node had data, mount its disk; \

@@ -84,7 +84,7 @@ fn fields() -> Vec<Field> {
         .chain([
             ("Current day ends", pointer!(Settings.day_ends), Kind::Time),
             ("Elastic signed basic", pointer!(Settings.policies; "elastic_signed_basic"), Kind::Plain),
-            ("Nuix workers beyond free", pointer!(Settings.policies; "nuix_workers_beyond_free"), Kind::Plain),
+            ("Nuix excess workers", pointer!(Settings.policies; "nuix_workers_beyond_free"), Kind::Plain),
         ])
         .collect()
 }

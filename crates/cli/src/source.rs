@@ -68,7 +68,7 @@ pub(super) enum SourceCommand {
         )]
         config: PathBuf,
     },
-    /// Remove a source and its history; remove it from the agent's configuration first
+    /// Remove a source and its history; remove the source from the agent's configuration first
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
         /// Source name

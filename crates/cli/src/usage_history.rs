@@ -16,7 +16,7 @@ pub(super) struct History {
     /// First day, such as 2026-11-01
     #[arg(long, value_name = "DAY", conflicts_with = "top")]
     from: Option<String>,
-    /// Last day, or with --top the day to show [default: today]
+    /// Last day, or the day to show when used with --top [default: today]
     #[arg(long, visible_alias = "day", value_name = "DAY")]
     to: Option<String>,
     #[command(flatten)]
@@ -81,7 +81,7 @@ impl Grouping {
     async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
         // An older node would ignore the pool and return the usage of all pools.
         if self.pool.is_some() && !client.cluster().await?.rules.counts_usage_by_pool() {
-            return Err(Failure::refused("--pool requires a cluster upgraded to rules 7")
+            return Err(Failure::refused("--pool requires a cluster upgraded to rules version 7")
                 .hint("see quartermaster cluster upgrade"));
         }
         let by = self.by.to_possible_value();

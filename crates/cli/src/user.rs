@@ -230,7 +230,7 @@ fn lock_out(lock: &LockOut) -> String {
     let address = format_cell(&lock.address, Kind::Plain);
     let since = format_cell(lock.since, Kind::ExactTime);
     let until = format_cell(lock.until, Kind::ExactTime);
-    format!("locked out from {address} since {since} until {until}\n")
+    format!("locked out from {address} between {since} and {until}\n")
 }
 
 /// Formats a user's permissions, one per line, followed by their names in each vendor's API.

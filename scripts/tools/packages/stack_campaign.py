@@ -87,7 +87,7 @@ def lose_disk(name: str, other: str) -> None:
     compose("rm", "--stop", "--force", name)
     run("docker", "volume", "rm", volume)
     compose("up", "--detach", name)
-    wait_for("the refusal", lambda: [] if b"was formed before" in compose("logs", name) else ["the log has none"])
+    wait_for("the refusal", lambda: [] if b"was set up before" in compose("logs", name) else ["the log has none"])
     compose("exec", "-T", other, "quartermaster", "cluster", "remove", name, "--yes")
     compose("restart", name)
 

@@ -25,7 +25,7 @@ pub(crate) struct Cert {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// A node's data directory, whose certificates are replaced
+    /// Data directory of the node whose certificates should be replaced
     #[arg(long, value_name = "DIR", conflicts_with_all = ["node", "out_dir"],
           required_unless_present_any = ["node", "new_ca", "forget_old_ca"])]
     data_dir: Option<PathBuf>,
@@ -96,6 +96,6 @@ fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failur
     context.out.one(&json!({ "ca_file": file }), &FIELDS)?;
     context
         .out
-        .say(&format!("clients and nodes with this file trust {trusted}; next steps: docs/operations.md#a-new-ca"));
+        .say(&format!("clients and nodes that use this file trust {trusted}; next steps: docs/operations.md#a-new-ca"));
     Ok(())
 }

@@ -41,16 +41,16 @@ pub(crate) struct Init {
     /// The first node's name
     #[arg(long, default_value = "n1")]
     node_name: String,
-    /// The node's address for other nodes
+    /// Address at which other nodes reach this node
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8090")]
     peer: String,
-    /// The node's URL for clients
+    /// URL at which clients reach this node
     #[arg(long, value_name = "URL", default_value = "https://127.0.0.1:8089")]
     api: String,
     /// The first administrator's name
     #[arg(long, default_value = "admin")]
     admin: String,
-    /// File with the administrator's password, - for standard input; without it you are prompted
+    /// File with the administrator's password, or - for standard input [default: prompt]
     #[arg(long, value_name = "FILE")]
     admin_password_file: Option<PathBuf>,
     /// Host name or address for the API certificate, in addition to loopback; may be given several times [default: the host of --api]

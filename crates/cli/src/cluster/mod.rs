@@ -46,7 +46,7 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum ClusterCommand {
-    /// Write the files that nodes start from: to create a cluster, add or replace nodes, or renew certificates
+    /// Generate the files that nodes need to create a cluster, join one, replace a lost node or renew certificates
     Prepare(Box<prepare::Prepare>),
     /// Create a new, empty cluster by hand, without prepared files (offline)
     Init(Box<init::Init>),
@@ -62,7 +62,7 @@ pub(super) enum ClusterCommand {
     Restore(restore::Restore),
     /// Recover from one surviving disk when the majority is permanently lost (offline)
     Rescue(rescue::Rescue),
-    /// Show the cluster and its members; exit code 5 when it is not healthy
+    /// Show the cluster and its members; exits with 5 if the cluster is not healthy
     Status,
     /// Print the site id that vendors bind licenses to: a hash of the CA's public key
     Site {
@@ -93,10 +93,10 @@ pub(super) enum ClusterCommand {
     Update {
         /// Node id or name
         node: String,
-        /// New address for other nodes
+        /// New address at which other nodes reach the member
         #[arg(long, value_name = "HOST:PORT", required_unless_present = "api")]
         peer: Option<String>,
-        /// New URL for clients
+        /// New URL at which clients reach the member
         #[arg(long, value_name = "URL")]
         api: Option<String>,
     },
@@ -107,7 +107,7 @@ pub(super) enum ClusterCommand {
     },
     /// Show the progress of an upgrade; with --finalize, activate the new version's rules
     Upgrade(upgrade::Upgrade),
-    /// Compare cluster time with the nodes' clocks; with --accept, set it from them
+    /// Compare cluster time with the nodes' clocks; with --accept, set cluster time to match the clocks
     Time(time::Time),
 }
 

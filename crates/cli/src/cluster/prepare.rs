@@ -137,7 +137,7 @@ impl Prepare {
             let identity = certify(&authority, own.id, &self.certified_hosts(own, Vec::new())?)?;
             let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
             let ticket = Ticket { cluster, node: own.id, secret, members, identity };
-            let purpose = if bootstrap.is_some() { "found the cluster" } else { "join" };
+            let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
             rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose)?);
         }
         let password_file =
@@ -208,8 +208,8 @@ impl Prepare {
         if let Some(founder) = cluster.members.iter().find(|member| self.can_create_alone(member)) {
             let host = api_host(&founder.api)?;
             context.out.say(&format!(
-                "note: the file of {} can still create a new cluster on an empty disk while the other nodes are down; replace \
-                 it with one from `quartermaster cluster prepare {host}`",
+                "note: the prepared file for {} can still create a new cluster on an empty disk while the other nodes \
+                 are down; replace it with one from `quartermaster cluster prepare {host}`",
                 founder.name
             ));
         }

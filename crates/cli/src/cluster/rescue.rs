@@ -83,7 +83,7 @@ impl Rescue {
         node::recall_addresses(&self.data_dir);
         if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
             let (name, peer) = (&alive.name, &alive.peer);
-            return Err(Failure::refused(format!("node {name} responds at {peer}")).hint(format!(
+            return Err(Failure::refused(format!("node {name} is still responding at {peer}")).hint(format!(
                 "if a majority of the nodes can run, start them instead. Otherwise stop {name} permanently. If another \
                  program uses that address, add --gone {name}"
             )));

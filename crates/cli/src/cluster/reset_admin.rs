@@ -32,7 +32,7 @@ pub(crate) struct ResetAdmin {
     /// The administrator's name; the account need not exist
     #[arg(long, default_value = "admin")]
     admin: String,
-    /// File with the new password, - for standard input; without it you are prompted
+    /// File with the new password, or - for standard input [default: prompt]
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
 }

@@ -42,10 +42,10 @@ pub(crate) struct Restore {
     /// The node's name
     #[arg(long)]
     node_name: String,
-    /// The node's address for other nodes
+    /// Address at which other nodes reach this node
     #[arg(long, value_name = "HOST:PORT")]
     peer: String,
-    /// The node's URL for clients
+    /// URL at which clients reach this node
     #[arg(long, value_name = "URL")]
     api: String,
     /// Host name or address for the API certificate; may be given several times [default: the host of --api]
@@ -87,7 +87,9 @@ impl Restore {
             node.next_step()
         ));
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this restore is a test"));
+            context.out.say(&format!(
+                "the old cluster's node {old} is still responding: stop it, unless this restore is a test"
+            ));
         }
         warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
         if output["days_old"].as_u64().is_some_and(|days| days >= MAX_STEP_DAYS) {
@@ -96,9 +98,10 @@ impl Restore {
             );
         }
         if !end_tokens {
-            context
-                .out
-                .say("tokens that were revoked after the backup work again: revoke them, or restore with --end-tokens");
+            context.out.say(
+                "tokens that were revoked after the backup are valid again: revoke them, or restore with \
+                    --end-tokens",
+            );
         }
         Ok(())
     }

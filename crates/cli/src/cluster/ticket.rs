@@ -83,13 +83,13 @@ pub(crate) struct Join {
     /// The node's name
     #[arg(long)]
     node_name: String,
-    /// The node's address for other nodes
+    /// Address at which other nodes reach this node
     #[arg(long, value_name = "HOST:PORT")]
     peer: String,
-    /// The node's URL for clients
+    /// URL at which clients reach this node
     #[arg(long, value_name = "URL")]
     api: String,
-    /// Connect to the other nodes without TLS; on loopback addresses only
+    /// Connect to the other nodes without TLS (loopback addresses only)
     #[arg(long)]
     plain_peers: bool,
 }

@@ -65,7 +65,7 @@ const MAX_SKEW_MS: u64 = 60_000;
 /// Describes the difference between cluster time and the nodes' clocks.
 pub(crate) fn difference(cluster: &Cluster) -> String {
     let Some(ahead) = cluster.clocks_ahead_ms else {
-        return "there is no majority of nodes whose clocks agree".to_owned();
+        return "the nodes' clocks disagree, and no majority has the same time".to_owned();
     };
     let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
     let wrong = cluster.members.iter().filter_map(|member| {

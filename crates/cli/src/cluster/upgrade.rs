@@ -43,7 +43,7 @@ impl Upgrade {
             let question = "activate the newest rules? Older versions cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
             let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), &client).await?;
-            return context.out.either(&cluster.json, || format!("rules {} are now active\n", cluster.rules));
+            return context.out.either(&cluster.json, || format!("rules version {} is now active\n", cluster.rules));
         }
         let cluster = status::cluster(&client).await?;
         let next_step = next_upgrade_step(&cluster);
@@ -53,8 +53,8 @@ impl Upgrade {
             return context.out.text(&context.out.table(members, &NODES));
         }
         context.out.either(&output, || {
-            let next = next_step.unwrap_or_else(|| "nothing is left to do".to_owned());
-            format!("{}rules {} are active; {next}\n", print::table(members, &NODES), cluster.rules)
+            let next = next_step.unwrap_or_else(|| "no further action is needed".to_owned());
+            format!("{}rules version {} is active; {next}\n", print::table(members, &NODES), cluster.rules)
         })
     }
 }

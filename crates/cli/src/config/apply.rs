@@ -89,7 +89,9 @@ impl Apply {
         plan.warnings.iter().for_each(|warning| warnings::warn(warning));
         if self.check && count > 0 {
             let differs = format!("the cluster differs from the file by {}", counted(count as u64, "step"));
-            return Err(Failure::new(Exit::Differs, differs).hint("run it without --check to apply the changes"));
+            return Err(
+                Failure::new(Exit::Differs, differs).hint("run the command without --check to apply the changes")
+            );
         }
         if let Some(obstacle) = plan.obstacle {
             return Err(obstacle);
@@ -239,7 +241,7 @@ impl Progress {
         self.bar.finish_and_clear();
         let left = self.all - self.done;
         print::say(&format!(
-            "stopped at \"{}\": {} done, {left} left; run it again to continue",
+            "stopped at \"{}\": {} done, {left} left; run the command again to continue",
             step.title(),
             self.done
         ));

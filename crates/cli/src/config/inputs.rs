@@ -97,7 +97,13 @@ pub(super) fn licenses(
         let place = product_of(&license).map(|format| signing::format_name(format).to_owned());
         let place = place.into_iter().chain(series.map(|issue| format!("series {}", issue.series))).next();
         if let Some(other) = place.and_then(|place| places.insert(place, file)) {
-            return Err(fault(&at, format!("{file} and {other} replace each other: remove one of them")));
+            return Err(fault(
+                &at,
+                format!(
+                    "{file} and {other} cannot both be installed, because one would replace the other: \
+                     remove one of them"
+                ),
+            ));
         }
         if found.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
             new.push(NewLicense { file: file.clone(), license });

@@ -109,7 +109,7 @@ fn would_be_refused(step: &Step, refusal: &Refusal) -> Failure {
 }
 
 fn lockout(caller: &str) -> Failure {
-    Failure::refused(format!("this plan would lock you out: {caller} would lose the right `manage_users`"))
+    Failure::refused(format!("this plan would lock you out: {caller} would lose the `manage_users` right"))
         .hint("nothing was changed; keep a role or group that grants it, or apply the file as another administrator")
 }
 

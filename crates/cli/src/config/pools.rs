@@ -97,7 +97,10 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
     for (name, wanted) in all(&goal.wanted.pools) {
         let before = get(found, name);
         if goal.found.fixed_pools.contains(name) {
-            return Err(fault(&["pools", name], format!("pool {name} belongs to its license and cannot be changed")));
+            return Err(fault(
+                &["pools", name],
+                format!("pool {name} is defined by its license and cannot be changed"),
+            ));
         }
         check_name("pools", "pool", name, before)?;
         let (wanted, old) = (wanted.clone(), before.cloned().unwrap_or_default());

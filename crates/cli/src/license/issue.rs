@@ -299,7 +299,7 @@ impl Issuer {
         // The key may have been distrusted because it was stolen, so it is never trusted again implicitly.
         if known.as_ref().is_some_and(|key| key.distrusted_since.is_some()) {
             let hint = if is_default {
-                "move that file away, and the next run will create a new key"
+                "move that file aside, and the next run will create a new key"
             } else {
                 "use another key"
             };
@@ -404,7 +404,10 @@ fn parse_quota(text: &str) -> Result<Amount, String> {
 
 fn non_zero(amount: Amount) -> Result<Amount, String> {
     if amount.number() == 0 {
-        return Err(format!("the amount must be greater than 0; to have none, remove the license {}", amount.label()));
+        return Err(format!(
+            "the amount must be greater than 0; to grant nothing, remove the license {}",
+            amount.label()
+        ));
     }
     Ok(amount)
 }

@@ -33,7 +33,7 @@ pub(super) enum KeyKind {
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum LicenseCommand {
-    /// Give the cluster a quota or seats of your own, in one step
+    /// Sign and install your own license for a quota or seats, in one step
     Issue(issue::Issue),
     /// Create an issuer's key pair (offline)
     Keygen {
@@ -296,7 +296,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());
     let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
     if is_foreign {
-        output["signature"] = format!("not by a given key: the document names {}", verdict.key).into();
+        output["signature"] = format!("not signed by any of the given keys: the document names {}", verdict.key).into();
         output["verdict"] = "license is not valid with the given keys".into();
     }
     const HEAD: [Field; 5] = [
@@ -324,7 +324,7 @@ fn verdict_json(source: &str, verdict: &Verdict, now: Moment) -> Value {
     output["signature"] = match &verdict.signature {
         Signature::Valid { label } => format!("valid, by {label}").into(),
         Signature::Invalid => "not valid: the document was changed".into(),
-        Signature::NotChecked => "not checked: give the issuer's public key with --key".into(),
+        Signature::NotChecked => "not checked: pass the issuer's public key with --key".into(),
     };
     output["verdict"] = match (&verdict.signature, &verdict.license) {
         (Signature::Invalid, _) | (_, Err(_)) => "license is not valid".into(),

@@ -68,7 +68,7 @@ pub(super) enum SeatCommand {
     Run(run::Run),
     /// Take a seat, or wait in the queue for one
     Take(take::Take),
-    /// Renew your session or queue entry for another lease
+    /// Renew the lease of your session or queue entry
     Beat {
         /// Session id, user name or client name
         id: String,
@@ -158,21 +158,21 @@ const TYPE: [Field; 22] = [
     ("Seats", pointer!(SeatType.count), Kind::Plain),
     ("Used", pointer!(SeatType.used), Kind::Plain),
     ("Free", pointer!(SeatType.free), Kind::Plain),
-    ("Kept for somebody", pointer!(SeatType.kept), Kind::Plain),
+    ("Free but reserved", pointer!(SeatType.kept), Kind::Plain),
     ("Borrowed", pointer!(SeatType.borrowed), Kind::Plain),
     ("Proofs without a seat", pointer!(SeatType.proofs_without_seat), Kind::Plain),
     ("Waiting", pointer!(SeatType.waiting), Kind::Plain),
     ("Workers", pointer!(SeatType.workers), Kind::Plain),
     ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
-    ("Workers can be chosen", pointer!(SeatType.can_choose_workers), Kind::Plain),
+    ("Can choose workers", pointer!(SeatType.can_choose_workers), Kind::Plain),
     ("Expires", pointer!(SeatType.expires), Kind::Time),
     ("Allow list", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
     ("Deny list", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
-    ("Limit for a user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
-    ("Limit for an address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
+    ("Limit per user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
+    ("Limit per address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
     ("Priorities", pointer!(SeatType.rules, SeatRules.priorities), Kind::Plain),
     ("Lease", pointer!(SeatType.rules, SeatRules.lease_ms), Kind::Span),
-    ("Lease in the queue", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
+    ("Queue lease", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
     ("Borrow limit", pointer!(SeatType.rules, SeatRules.borrow_seats), Kind::Plain),
     ("Reservations", pointer!(SeatType.reservations), Kind::Plain),
 ];
@@ -325,7 +325,7 @@ async fn session(context: &Context, name: String) -> Result<(Client, u64), Failu
 async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
     client.send(request).await.map_err(|error| match error {
         ClientError::Refused { status: 401, .. } if context.client.has_token() => {
-            Failure::from(error).hint("if you used a seat's token, that seat has ended; take a new one")
+            Failure::from(error).hint("if you used a seat's token, that session has ended; take a new seat")
         }
         other => other.into(),
     })

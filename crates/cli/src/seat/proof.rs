@@ -36,7 +36,7 @@ pub(crate) struct Verify {
     /// Nonce that was given to `seat proof`; without it, the seat must be borrowed (requires --issuer)
     #[arg(long, value_name = "HEX", requires = "issuer")]
     nonce: Option<String>,
-    /// Treat the proof as a renewal, which stays valid if more seats are held than the licenses now allow
+    /// Treat the proof as a renewal, which stays valid even if more seats are held than the licenses now allow
     #[arg(long, requires = "nonce")]
     renewal: bool,
 }
@@ -90,7 +90,7 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     let node = identity::verify_statement(authority, &proof.certificate, &payload, &signature, issued.seconds())
         .map_err(invalid)?;
     if borrowed.cluster != node.cluster {
-        return Err(invalid("it names a different cluster than its certificate does"));
+        return Err(invalid("its cluster id does not match its certificate"));
     }
     if until <= now {
         return Err(invalid(format!("it expired at {}", print::moment(until))));

@@ -49,7 +49,7 @@ pub(crate) struct Take {
     name: Option<String>,
     #[command(flatten)]
     options: SeatOptions,
-    /// Write a token that is valid until the session ends to this file, which must not exist yet
+    /// Write the session's token to this file, which must not exist; the token is valid until the session ends
     #[arg(long, value_name = "FILE")]
     token_out: Option<PathBuf>,
 }

@@ -53,7 +53,7 @@ impl NodeFile {
         let there = path.try_exists().map_err(|error| invalid(format!("cannot read {dir} as this user: {error}")))?;
         if !there {
             if let Some((_, what)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
-                return Err(invalid(format!("{what} into {dir} was interrupted: run it again")));
+                return Err(invalid(format!("{what} into {dir} was interrupted: run the command again")));
             }
             return Err(ConfigError::NotDataDir(data_dir.to_owned()));
         }

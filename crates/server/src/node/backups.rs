@@ -73,7 +73,8 @@ impl Backups {
         let folder = self.folder.clone();
         if !tokio::task::spawn_blocking(move || folder.is_dir()).await.unwrap_or(true) {
             let folder = self.folder.display();
-            tracing::warn!(%folder, "backup_folder is not a directory that this user can access; backups will fail until it is");
+            tracing::warn!(%folder, "backup_folder is not a directory that this user can access; backups will fail \
+                until this is fixed");
         }
     }
 

@@ -99,9 +99,9 @@ impl Certificates {
         sync(&self.dir, self.own_api.as_ref(), self.prepared.as_deref());
         adopt(self.prepared.as_deref(), &self.dir, self.node);
         match self.reload_peers() {
-            Ok(()) => tracing::info!("reloaded the certificate for other nodes"),
+            Ok(()) => tracing::info!("reloaded the peer certificate"),
             Err(error) => {
-                tracing::error!(%error, "cannot reload the certificate for other nodes; the old one stays in use");
+                tracing::error!(%error, "cannot reload the peer certificate; the old one stays in use");
                 if self.own_api.is_none() {
                     return;
                 }

@@ -32,12 +32,12 @@ pub enum NodeError {
     LogFilter { filter: String, source: ParseError },
     #[error("cannot open {}: {source}", path.display())]
     Open { path: PathBuf, source: io::Error },
-    #[error("another node uses {}: {source}", dir.display())]
+    #[error("another node is using {}: {source}", dir.display())]
     Locked { dir: PathBuf, source: io::Error },
     #[error("cannot listen on {address}: {source}")]
     Listen { address: SocketAddr, source: io::Error },
     /// The replica failed while the node was running. It reports the reason only as text.
-    #[error("the node stays down: {0}")]
+    #[error("the node cannot continue: {0}")]
     ReplicaFailed(String),
     #[error("a second signal interrupted the shutdown")]
     Interrupted,

@@ -88,8 +88,8 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
                 let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
                 tracing::error!(
                     why,
-                    "this empty disk cannot become {name}: mount the node's disk, or give it a new file from \
-                     `quartermaster cluster prepare --replace {host}`"
+                    "cannot start {name} from an empty disk: mount the node's disk, or give the node a new prepared \
+                     file from `quartermaster cluster prepare --replace {host}`"
                 );
                 std::future::pending::<()>().await;
             }

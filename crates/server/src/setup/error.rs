@@ -34,7 +34,7 @@ pub enum SetupError {
     Client(#[from] ClientError),
     /// A former member has an empty data directory, and the cluster cannot confirm that it was removed.
     #[error(
-        "{name} was formed before, but {} is empty, and the other nodes cannot confirm that it was removed",
+        "{name} was set up before, but {} is empty, and the other nodes cannot confirm that it was removed",
         dir.display()
     )]
     RemovalUnconfirmed { name: String, dir: PathBuf, source: Box<SetupError> },

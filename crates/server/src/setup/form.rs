@@ -199,7 +199,10 @@ impl Plan {
             if !is_authority_of(&self.authority()?, data_dir, &file) {
                 let error = SetupError::invalid(format!("another node has created the cluster since {dir} was set up"));
                 return Err(error
-                    .hint("this node has never served: empty its data directory, and check --expect on all nodes")
+                    .hint(
+                        "this node has never served requests: empty its data directory, and check --expect on all \
+                        nodes",
+                    )
                     .into());
             }
         }
@@ -229,10 +232,13 @@ impl Plan {
             Err(error) if is_denied(&error) => Err(self.wrong_password(error)),
             Err(error) => {
                 let shared = self.setup.0.display();
-                let mut hint =
-                    format!("mount its disk, or start the other nodes; if all disks are lost, also empty {shared}");
+                let mut hint = format!(
+                    "mount the node's disk, or start the other nodes; if all disks are lost, empty {shared} \
+                        as well"
+                );
                 if self.own_chain.is_some() {
-                    hint += &format!(". With --tls-cert, put its CA into {}", self.setup.api_ca().display());
+                    hint +=
+                        &format!(". With --tls-cert, put that certificate's CA in {}", self.setup.api_ca().display());
                 }
                 let name = self.own.node.name.clone();
                 let dir = self.own.data_dir.clone();
@@ -341,14 +347,14 @@ impl Plan {
     fn lost_disk(&self) -> SetupError {
         let name = &self.own.node.name;
         let dir = self.own.data_dir.display();
-        SetupError::invalid(format!("{name} was formed before, but {dir} is empty")).hint(format!(
-            "mount its disk; if the disk is lost, run `quartermaster cluster remove {name}` and restart this node while the \
-             others run"
+        SetupError::invalid(format!("{name} was set up before, but {dir} is empty")).hint(format!(
+            "mount the node's disk; if the disk is lost, run `quartermaster cluster remove {name}` and restart this \
+             node while the others are running"
         ))
     }
 
     fn wrong_password(&self, error: SetupError) -> SetupError {
-        error.hint(format!("write the current password of admin into {}", self.setup.password_file().display()))
+        error.hint(format!("write the admin user's current password to {}", self.setup.password_file().display()))
     }
 }
 

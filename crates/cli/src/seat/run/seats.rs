@@ -151,7 +151,7 @@ impl Holder<'_> {
         match self.client.take_seat_until(request, self.job_ended.cancelled(), say_changes()).await {
             Ok(seat) => return Some(seat),
             Err(SeatError::Cancelled) => {}
-            Err(error) => say(&format!("warning: the program runs without a seat: {error}")),
+            Err(error) => say(&format!("warning: the program is running without a seat: {error}")),
         }
         None
     }
@@ -171,7 +171,7 @@ impl Holder<'_> {
             Ok(seat) if features.iter().all(|feature| seat.has_feature(feature)) => Ok(seat),
             Ok(seat) => {
                 release(seat).await;
-                Err("the free seat lacks some of its features".to_owned())
+                Err("the available seat lacks features that the program was started with".to_owned())
             }
             Err(SeatError::Cancelled) => return None,
             Err(error) => Err(error.to_string()),
