@@ -40,8 +40,10 @@ fn seats(cluster: &Cluster, seat_type: &str) -> Value {
     cluster.get(0, &format!("/api/v1/seats/{seat_type}"))["count"].clone()
 }
 
+/// Counts the items of a list, except for the built-in license that every new cluster has.
 fn count(cluster: &Cluster, list: &str) -> usize {
-    cluster.get(0, &format!("/api/v1/{list}"))["items"].as_array().expect("a list").len()
+    let page = cluster.get(0, &format!("/api/v1/{list}"));
+    page["items"].as_array().expect("a list").iter().filter(|item| item["format"] != "builtin").count()
 }
 
 #[test]
