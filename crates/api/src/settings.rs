@@ -1,6 +1,6 @@
 //! The table of cluster settings. It drives the flags of `settings set`, the output of `settings show`, the
-//! `[settings]` section of a configuration file, and the console's form. The valid ranges are rules, so they are in
-//! `domain::cluster::settings`.
+//! `[settings]` section of a configuration file, and the console's form. The valid ranges are enforced by the rules, so
+//! they are defined in `domain::cluster::settings`.
 
 use quartermaster_types::{duration, quantity};
 use serde_json::Value;
@@ -122,7 +122,7 @@ impl Unit {
     /// Converts a value as people write it to the API's form.
     ///
     /// # Errors
-    /// If the text is not a value of this unit.
+    /// Fails if the text is not a value of this unit.
     pub fn parse(self, text: &str) -> Result<Value, String> {
         match self {
             Unit::Zone => Ok(text.into()),

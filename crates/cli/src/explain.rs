@@ -1,4 +1,4 @@
-//! `journal explain`: shows why a record had its outcome.
+//! `journal explain`: explains the outcome of a journal record.
 
 use quartermaster_api::api::refusal_messages::for_people;
 use quartermaster_api::fields::{name, pointer};

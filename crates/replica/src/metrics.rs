@@ -1,4 +1,4 @@
-//! The table of all metrics with name, kind and help text, the recorder, and the text format for scrapes.
+//! Defines the name, kind and help text of every metric, records their values, and renders them for scrapes.
 //!
 //! The metrics follow Prometheus' conventions: base units, `_total` for counters, and labels with a limited set of
 //! values (never text chosen by a user or slave). Known series exist from the start, with the value 0.

@@ -1,5 +1,4 @@
-//! Parses and formats amounts of bytes such as `10TB`, `1.5 GB` and `1048576`. All units are powers of 1024, as in
-//! Splunk.
+//! Parses and formats byte sizes such as `10TB`, `1.5 GB` and `1048576`. All units are powers of 1024, as in Splunk.
 
 /// Lowercase unit names and their powers of 1024. Longer names come first, because they are matched as suffixes.
 const UNITS: [(&str, u32); 18] = [

@@ -1,4 +1,4 @@
-//! The settings of sources: other license servers that the agent reads.
+//! Settings for sources, which are other license servers that the agent monitors.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

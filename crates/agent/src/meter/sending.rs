@@ -1,7 +1,7 @@
 //! Selects the reports to send, and interprets the cluster's response to each.
 //!
-//! The spool records each report before it is first sent. If the cluster already knows a report, then either we sent it
-//! and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence
+//! The spool records each report before it is first sent. If the cluster has already seen a report, then either we sent
+//! it and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence
 //! number. In the second case, the report is renumbered into a new epoch that the other copy does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,7 @@ pub(crate) enum Verdict {
     Counted,
     /// Another copy of this state used its sequence.
     Renumber,
-    /// The report was not counted because its license day is closed. Resend it for the open day.
+    /// The report was not counted because its license day is closed. Resend it for the current day.
     Redate,
     /// The report will never be counted.
     SetAside,

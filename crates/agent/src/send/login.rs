@@ -29,7 +29,7 @@ type Stamp = Option<(u64, u64, i64, i64, i64, i64)>;
 struct RefusedLogin {
     at_ms: u64,
     wait_ms: u64,
-    /// The longest lock-out so far.
+    /// The longest lockout so far.
     lock_out_ms: u64,
     files: Vec<Stamp>,
 }

@@ -1,4 +1,5 @@
-//! Reads each source every minute and reports it to the cluster. Readings are absolute, so none is stored or resent.
+//! Reads each source every minute and reports it to the cluster. Each reading replaces the previous one, so readings
+//! are never stored or resent.
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ use super::submit::needs_upgrade;
 /// Maximum number of tags in `If-Match`.
 const MAX_TAGS: usize = 16;
 
-/// Returns an object's quoted entity tag, or `None` before rules 7.
+/// Returns an object's quoted entity tag, or `None` before rules version 7.
 pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
     object.version(state).map(quoted)
 }

@@ -27,7 +27,7 @@ const REASON: &str = "quartermaster-reason";
 /// Returns the request's id, address, client and reason for the audit trail.
 ///
 /// # Errors
-/// When the reason is too long or is not printable UTF-8.
+/// Fails if the reason is too long or is not printable UTF-8.
 fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let reason = head.headers.get(REASON).map(|value| std::str::from_utf8(value.as_bytes()).unwrap_or("\0"));
     let reason = reason.unwrap_or_default().trim();
@@ -55,7 +55,7 @@ pub(super) fn needs_upgrade(what: &str) -> Unavailable {
 /// Returns the request's idempotency key. `body` must not contain secrets, because its hash is written to the log.
 ///
 /// # Errors
-/// When the header is empty or too long.
+/// Fails if the header is empty or too long.
 pub fn idempotency_key(head: &Head, body: &[u8]) -> Result<Option<IdempotencyKey>, BadRequest> {
     let Some(value) = head.headers.get("idempotency-key") else { return Ok(None) };
     let key = value.to_str().ok().filter(|key| (1..=MAX_IDEMPOTENCY_KEY_BYTES).contains(&key.len()));
@@ -77,7 +77,7 @@ impl Call {
     /// the view in the reply afterwards.
     ///
     /// # Errors
-    /// When the command is refused, or this node cannot serve it.
+    /// Fails if the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
         if self.route.is_versioned {
             command = condition::conditional(&self.head, self.view().state.rules, command)?;
@@ -112,7 +112,7 @@ impl Call {
     async fn check_reply(&self, reply: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
         self.head.record.set(reply.seq);
         match (&reply.outcome, &self.credentials) {
-            // This case is rare, and without the box it would enlarge the future of every write.
+            // This case is rare, and without boxing it would enlarge the future of every write.
             (Outcome::Refused(Refusal::CredentialStale), Some(credentials)) => {
                 Box::pin(self.submit_again(credentials, key, reply)).await
             }
@@ -141,7 +141,7 @@ impl Call {
 /// Submits a command on behalf of an explicit actor, such as a user who is logging in.
 ///
 /// # Errors
-/// When the command is refused, or this node cannot serve it.
+/// Fails if the command is refused, or this node cannot serve it.
 pub async fn submit(
     cx: &Context,
     head: &Head,

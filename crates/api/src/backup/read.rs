@@ -67,7 +67,7 @@ pub struct Contents {
 /// Reads only the metadata at the start of a backup.
 ///
 /// # Errors
-/// When the file is not a backup.
+/// Fails if the file is not a backup.
 pub fn head(file: impl Read) -> Result<Head, BackupError> {
     read_head(&mut Reader::new(file)).map(|(head, _)| head)
 }
@@ -90,7 +90,7 @@ fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupE
 /// as PEM) is given, the signer is verified too. `seen` is called with the number of bytes read and the total.
 ///
 /// # Errors
-/// When the file is truncated or modified, or was signed under a different CA.
+/// Fails if the file is truncated or modified, or was signed under a different CA.
 pub fn unpack(
     file: impl Read,
     to: &Path,
@@ -137,7 +137,7 @@ pub fn unpack(
 /// of records read and the total.
 ///
 /// # Errors
-/// When a node could not start from the database, or it does not match `head`.
+/// Fails if a node could not start from the database, or it does not match `head`.
 pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
     let (state, verified) = offline::check(dir, seen).map_err(changed)?;
     if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())

@@ -1,4 +1,4 @@
-//! `cluster prepare`: writes a file for each node, from which the nodes form a cluster without a shared disk.
+//! `cluster prepare`: writes one file per node. The nodes use these files to form a cluster without a shared disk.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The steps for pools. All pools shrink before any pool grows, so that no step exceeds the stack's quota.
+//! Plans the changes to pools. All pools shrink before any pool grows, so that no step exceeds the stack's quota.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `license`: signs and inspects licenses offline, and manages those of a cluster.
+//! `license`: signs and inspects licenses offline, and manages a cluster's installed licenses.
 
 mod issue;
 

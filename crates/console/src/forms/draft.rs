@@ -134,7 +134,7 @@ impl<'a> Draft<'a> {
             self.check_own_password(token::OWN_PASSWORD, "your password is incorrect").await?;
         }
         let api = &self.visit.api;
-        // Before rules 7, only this check keeps a new role or group from replacing an existing one.
+        // Before rules version 7, only this check keeps a new role or group from replacing an existing one.
         if let (Subject::New(list), None) = (self.action.subject, &call.condition)
             && api.read(Url::api(list).join(self.values.get("name").trim())).await.is_ok()
         {

@@ -1,4 +1,5 @@
-//! Definitions of the numbers, rights and policies. Pages show those of numbers on hover and in a footer.
+//! Definitions of the figures, rights and policies that the console shows. Figures are explained on hover and in the
+//! page footer.
 
 use askama::Template;
 use quartermaster_core::domain::account::user::Right;

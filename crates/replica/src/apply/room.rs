@@ -1,5 +1,5 @@
-//! Keeps the disk from filling up. Warns if the retention settings do not fit the disk, and as a last resort drops the
-//! oldest days of usage records early. Each node does this independently for its own disk.
+//! Keeps the disk from filling up. Warns if the retention settings require more space than the disk has, and as a last
+//! resort drops the oldest days of usage records early. Each node does this independently for its own disk.
 
 use std::time::{Duration, Instant};
 
@@ -24,8 +24,8 @@ const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
 const RESERVE_BYTES: u64 = 512 << 20;
 /// The time between two forecasts.
 const FORECAST_INTERVAL: Duration = Duration::from_secs(15);
-/// Growth is measured over each of these numbers of closed days, and the higher rate is used. That way a quiet day
-/// does not clear the warning, and new slaves show up within a day.
+/// The windows, in closed days, over which growth is measured. The highest rate is used, so that a quiet day does not
+/// clear the warning and new slaves affect the forecast within a day.
 const MEASURED_DAYS: [usize; 2] = [1, 7];
 /// Minimum period over which growth is averaged, so that a new cluster's first writes are not mistaken for a trend.
 const MIN_MEASURED_MS: u64 = 10 * 60_000;
@@ -44,7 +44,7 @@ struct Now {
     position: Position,
 }
 
-/// The reason why nothing is dropped although the disk is nearly full.
+/// The reason why nothing is dropped even though the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 enum Kept {
     #[error("drop_when_full is off")]
@@ -80,7 +80,8 @@ impl Watch {
         Watch { drop_when_full, ..Watch::default() }
     }
 
-    /// Measures the disk, drops days if it is nearly full, and renews the forecast when that is due. Blocks.
+    /// Checks the free space, drops days if the disk is nearly full, and updates the forecast if it is due. This
+    /// function blocks.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -124,8 +125,8 @@ impl Watch {
         Ok(())
     }
 
-    /// Allows early drops only under rules 8. Before that, a downgrade is possible, and older versions expect the full
-    /// retention period.
+    /// Allows early drops only under rules version 8. Before that, a downgrade is possible, and older versions expect
+    /// the full retention period.
     fn may_drop(&self, rules: u32) -> Result<(), Kept> {
         match (self.drop_when_full, rules.drops_usage_when_full()) {
             (false, _) => Err(Kept::TurnedOff),
@@ -195,8 +196,8 @@ fn reserve(db: &StateDb, space: Space) -> Result<u64, StoreError> {
     Ok(RESERVE_BYTES.min(space.total / 8) + checkpoint)
 }
 
-/// Returns the days that may be dropped early, with their end positions. Recent days are protected both by count and
-/// by date, so that neither a wrong clock nor an outage reduces them.
+/// Returns the days that may be dropped early, with their end positions. Recent days are protected both by count and by
+/// date, so that neither a wrong clock nor an outage reduces the number of protected days.
 fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     let kept = &days[days.partition_point(|(_, end)| *end <= dropped)..];
     let older = &kept[..kept.len().saturating_sub(MIN_KEPT_DAYS as usize)];
@@ -204,14 +205,16 @@ fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
 }
 
 /// Returns the number of days to drop, or `None` if no number restores the reserve. `free[n]` is the free space after
-/// dropping `n` days. It aims 25 % higher, because the sizes are estimates and the journal keeps growing.
+/// dropping `n` days. The target is 25% above the reserve, because the sizes are estimates and the journal keeps
+/// growing.
 fn days_to_drop(free: &[u64], reserve: u64) -> Option<usize> {
     let first = free.iter().position(|free| *free >= reserve)?;
     let ample = free.iter().position(|free| *free >= reserve + reserve / 4);
     Some(if first == 0 { 0 } else { ample.unwrap_or(free.len() - 1) })
 }
 
-/// Forecasts when the disk will be full. Given a `reserve` that dropping days can maintain, forecasts the first drop.
+/// Forecasts when the disk will be full. If `reserve` is given, dropping days can keep that much space free, so this
+/// forecasts the first drop instead.
 fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64>) -> Option<FillsUp> {
     let spare = reserve.map(|reserve| i128::from(free) - i128::from(reserve));
     let spare =

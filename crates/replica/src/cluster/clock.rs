@@ -1,6 +1,6 @@
-//! Cluster time, with which the leader stamps batches. It follows the monotonic clock and is slewed toward the wall
-//! clock. It never goes backward, and takes a large step forward only if a majority agrees. Only this file reads the
-//! wall clock.
+//! Cluster time, which the leader uses to timestamp batches. It follows the monotonic clock and is slewed toward the
+//! wall clock. It never goes backward, and takes a large step forward only if a majority agrees. Only this file reads
+//! the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -185,7 +185,8 @@ impl Clock {
         (inner.held, inner.fresh, inner.read) = (false, true, Instant::now());
     }
 
-    /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and open day.
+    /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and current
+    /// day.
     pub(crate) fn stamp(&self, zone: &str, open: Day) -> Stamp {
         let mut inner = self.lock();
         let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };

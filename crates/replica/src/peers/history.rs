@@ -31,8 +31,8 @@ pub(crate) struct History {
     pub bootstrap: Option<Hash>,
     /// True if the node has ever stored a log entry.
     pub has_log: bool,
-    /// True if the cluster has adopted rules 8. From then on every voter has stored a log entry, and every member sends
-    /// a `History`.
+    /// True if the cluster has adopted rules version 8. From then on every voter has stored a log entry, and every
+    /// member sends a `History`.
     pub is_strict: bool,
     /// The voters that the node knows of.
     pub voters: BTreeSet<u64>,

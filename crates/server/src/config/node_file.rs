@@ -46,7 +46,7 @@ impl NodeFile {
     /// Reads the file of a data directory.
     ///
     /// # Errors
-    /// If the file does not exist or is invalid.
+    /// Fails if the file does not exist or is invalid.
     pub fn read(data_dir: &Path) -> Result<NodeFile, ConfigError> {
         let path = data_dir.join(NodeFile::NAME);
         let dir = data_dir.display();
@@ -65,7 +65,7 @@ impl NodeFile {
     /// decreases, because after a crash a node may load a state from before the upgrade.
     ///
     /// # Errors
-    /// If the file cannot be read or written.
+    /// Fails if the file cannot be read or written.
     pub fn need_rules(data_dir: &Path, rules: u32) -> Result<(), ConfigError> {
         let mut file = NodeFile::read(data_dir)?;
         if file.needs_a_quartermaster_that_knows_rules >= Some(rules) {
@@ -78,7 +78,7 @@ impl NodeFile {
     /// Atomically replaces the file of a data directory.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if it cannot be written.
     pub fn replace(&self, data_dir: &Path) -> Result<(), ConfigError> {
         let path = data_dir.join(NodeFile::NAME);
         let written = durable::replace(&path, self.render()?.as_bytes(), durable::PUBLIC);
@@ -88,7 +88,7 @@ impl NodeFile {
     /// Returns the file's content.
     ///
     /// # Errors
-    /// If a value cannot be represented in TOML.
+    /// Fails if a value cannot be represented in TOML.
     pub fn render(&self) -> Result<String, ConfigError> {
         toml::to_string(self).map_err(|error| invalid(format!("{}: {error}", NodeFile::NAME)))
     }

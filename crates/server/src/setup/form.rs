@@ -1,8 +1,8 @@
 //! `serve --form`: nodes that are started with the same flags form a cluster through a shared directory.
 //!
 //! A node may be killed at any step. As long as its data directory contains the file `forming`, the node has never
-//! served. If `node.toml`, which is written last, is missing, the next start empties the directory and starts over.
-//! Otherwise it completes the remaining steps.
+//! served requests. If `node.toml`, which is written last, is missing, the next start empties the directory and starts
+//! over. Otherwise it completes the remaining steps.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Formats errors for the native API: `{"error":{"code","message","numbers","hint","done"}}`.
 //!
-//! The texts of refusals come from [`refusal_messages`]. All other errors get theirs here.
+//! Messages for refusals come from [`refusal_messages`]. Messages for all other errors are defined here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,6 +1,7 @@
 //! The tables of a report, and the definition of every column.
 //!
-//! Where the first column is `record`, old reports are verified against the layout: changing it needs a new format.
+//! Tables whose first column is `record` are also used to verify old reports, so changing their layout requires a new
+//! report format.
 
 use super::table::{Column, Layout};
 

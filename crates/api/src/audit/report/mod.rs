@@ -82,7 +82,7 @@ pub struct Report {
     refusals: Table,
     refusal_rows: Draft,
     refused_by_code: BTreeMap<&'static str, u64>,
-    /// The open day's refusals that no audit record has counted yet.
+    /// The current day's refusals that no audit record has counted yet.
     uncounted: Vec<RefusalCount>,
     /// The number of counted refusals that have no audit record.
     repeated: u64,
@@ -126,7 +126,7 @@ impl Report {
     /// Processes the next audit record.
     ///
     /// # Errors
-    /// When the record cannot be decoded.
+    /// Fails if the record cannot be decoded.
     pub fn add(&mut self, stored: &Stored) -> Result<(), VerifyError> {
         let before = self.chain;
         if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
@@ -161,7 +161,7 @@ impl Report {
         Ok(())
     }
 
-    /// Counts the open day's license-related refusals that have no audit record.
+    /// Counts the current day's license-related refusals that have no audit record.
     fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
         if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
             *self.refused_by_code.entry((self.describe)(refusal).0).or_default() += count;
@@ -192,7 +192,7 @@ impl Report {
     /// Finishes and signs the report.
     ///
     /// # Errors
-    /// When the records do not match the report's position, or signing fails.
+    /// Fails if the records do not match the report's position, or signing fails.
     pub fn finish(mut self, signer: &Signer) -> Result<Signed, VerifyError> {
         for counted in std::mem::take(&mut self.uncounted) {
             history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);

@@ -1,4 +1,4 @@
-//! Takes the seats of a job, holds them while it runs, and returns them.
+//! Checks out the seats for a job, holds them while the job runs, and returns them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! Transfers leadership to a healthier voter if the leader's disk hangs or its files are damaged. The others would keep
-//! following it, but it could not send them a snapshot, and one more failure would stop all writes.
+//! Transfers leadership to a healthier voter if the leader's disk hangs or its files are damaged. Otherwise the other
+//! nodes would keep following a leader that cannot send them a snapshot, and one more failure would stop all writes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use crate::api::native::schema;
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
-/// Maximum time that the response to a zone change waits for the open day's new end.
+/// Maximum time that the response to a zone change waits for the current day's new end.
 const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The polling interval during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,7 +43,7 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         return Err(bad_body(format!("no such zone: {zone:?}; use an IANA name such as Europe/Berlin")));
     }
     let before = call.view().state.calendar;
-    // Since rules 7, the open day keeps its end.
+    // Since rules version 7, the current day keeps its end.
     let moves = !call.view().state.rules.defers_zone_changes()
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
     let (settings, schedule) = domain_changes(&request);
@@ -55,7 +55,7 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         Command::ChangeSchedule { settings, schedule }
     };
     let mut view = call.submit(command, &body).await?.view;
-    // The leader moves the open day's end right after. It stays where both zones have the same midnight.
+    // The leader moves the current day's end right after. It stays where both zones have the same midnight.
     let end = Instant::now() + DAY_MOVE_TIMEOUT;
     while moves && !call.head.dry_run && view.state.calendar == before && Instant::now() < end {
         sleep(POLL_INTERVAL).await;
