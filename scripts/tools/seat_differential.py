@@ -444,8 +444,8 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("running: Ctrl-C ends a loop", loop.format("work"), interrupt_program)
     script = """$RUN sh -c 'trap "exit 130" INT; work; exit'"""
     yield Scenario("running: Ctrl-C is handled", script + status, interrupt_program)
-    script = """trap 'echo "# interrupted"' INT; $RUN work & wait; wait $!"""
-    yield Scenario("running: Ctrl-C spares the background", script + status, interrupt_and_proceed)
+    script = """trap 'echo "# interrupted"' INT; sh -c '$RUN work; echo "status $?"' & until wait; do :; done"""
+    yield Scenario("running: Ctrl-C spares the background", script, interrupt_and_proceed)
     script = (
         f"""exec $RUN {sys.executable} -SEc 'import os; os.getpgrp() == os.getpid() or os.setpgrp(); os.execlp("work", "work")'"""
     )
