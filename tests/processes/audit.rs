@@ -53,5 +53,5 @@ fn only_checkpoints_from_before_the_backup_verify_after_a_restore() {
     says(&piped(&report), 0, "good");
     says(&piped("/dev/zero"), 6, "not a true-up report");
     fs::File::options().write(true).open(&report).and_then(|file| file.set_len(8 << 30)).expect("a hole");
-    says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive was modified");
+    says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive's headers or padding were modified");
 }

@@ -44,7 +44,7 @@ fn cluster_time_recovers_from_a_wrong_clock() {
     };
 
     restart(&mut cluster, 36_500);
-    unhealthy(&cluster, "behind the nodes' clocks: if these are right, run quartermaster cluster time --accept");
+    unhealthy(&cluster, "behind the nodes' clocks: if the clocks are correct, run quartermaster cluster time --accept");
     assert!(!license(&cluster).contains("expired"), "a large step waits for an administrator");
 
     run(&cluster, &["cluster", "time", "--accept", "--yes"]);

@@ -65,7 +65,7 @@ fn a_lockout_is_visible_journaled_and_can_be_lifted() {
     let rows = text(&cluster.cli(&["journal", "tail", "--kind", "unlock_user"]));
     let rows: Vec<Vec<&str>> = rows.lines().map(|row| row.split_whitespace().collect()).collect();
     assert_eq!(rows.len(), 2, "{rows:?}");
-    assert_eq!(rows[1][2..5], [ADMIN, "unlock_user", "done"], "{rows:?}");
+    assert_eq!(rows[1][4..7], [ADMIN, "unlock_user", "done"], "{rows:?}");
 }
 
 /// Makes a request to reset the administrator, signed by the authority in `operator`.

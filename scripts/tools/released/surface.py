@@ -21,7 +21,7 @@ OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster"
 """Labels whose values are names of things; the others have a fixed set."""
 PROSE = {"description", "summary", "title", "example", "examples", "version"}
 """Keys of the API's document that people read."""
-PROSE |= {"Examples", "Claims of the native format, in TOML or JSON"}
+PROSE |= {"Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags"}
 """Parts of released help texts with lines that only look like flags."""
 
 
