@@ -258,8 +258,8 @@ MUTANTS = [
     Mutant(
         "remembered idempotency keys are not in the checkpoint",
         "crates/core/src/domain/checkpoint.rs",
-        "chunked(state.answered.keys.iter(),",
-        "chunked(state.answered.keys.iter().take(0),",
+        "chunked(state.replies.keys.iter(),",
+        "chunked(state.replies.keys.iter().take(0),",
         [PURE],
     ),
     Mutant(
@@ -272,8 +272,8 @@ MUTANTS = [
     Mutant(
         "an intent that is proposed again is done again",
         "crates/core/src/domain/deduplication.rs",
-        "    let (seq, at) = state.answered.intents.get(id)?;",
-        "    let (seq, at) = state.answered.intents.get(id).filter(|_| false)?;",
+        "    let (seq, at) = state.replies.intents.get(id)?;",
+        "    let (seq, at) = state.replies.intents.get(id).filter(|_| false)?;",
         [PURE],
     ),
     Mutant(
@@ -295,8 +295,8 @@ MUTANTS = [
     Mutant(
         "one seat that is held counts as free",
         "crates/core/src/projection/seats.rs",
-        "free: kind.count.saturating_sub(tally.held),",
-        "free: kind.count.saturating_sub(tally.held.saturating_sub(1)),",
+        "free: seat_type.count.saturating_sub(tally.held),",
+        "free: seat_type.count.saturating_sub(tally.held.saturating_sub(1)),",
         [["--test", "rules", "seat_properties"]],
     ),
     Mutant(

@@ -345,7 +345,7 @@ impl<'a> Draft<'a> {
 /// Returns true if the cluster has already processed a request by this user with this key.
 async fn was_processed(visit: &Visit, key: &str) -> bool {
     let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
-    view.is_ok_and(|view| view.state.answered.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
+    view.is_ok_and(|view| view.state.replies.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
 }
 
 /// Returns true if the input matches a name as the page displays it.

@@ -149,10 +149,10 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     });
     let ids = chunked(state.report_ids.by_time().iter(), |part| Chunk::ReportIds(part.copied().collect()));
     let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
-    let intents = chunked(state.answered.intents.by_seq().iter(), |part| {
+    let intents = chunked(state.replies.intents.by_seq().iter(), |part| {
         Chunk::Intents(part.map(|(seq, (at, id))| (*seq, *at, *id)).collect())
     });
-    let keys = chunked(state.answered.keys.iter(), |part| {
+    let keys = chunked(state.replies.keys.iter(), |part| {
         Chunk::Keys(part.map(|((user, key), reply, at)| (user.clone(), key.clone(), reply, at)).collect())
     });
     let seats = (!state.seats.is_empty()).then(|| Chunk::Seats(Box::new(seat_frame(&state.seats))));
@@ -267,7 +267,7 @@ fn frame(state: &State) -> State {
     frame.report_ids = ReportIds::default();
     frame.usage.slaves_with_gauges = Set::new();
     frame.accounts.tokens = Tokens::default();
-    frame.answered = Replies::default();
+    frame.replies = Replies::default();
     frame
 }
 
@@ -357,7 +357,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::ExpiredTokens(all) => all.into_iter().for_each(|one| state.accounts.expired_tokens.insert(one.0, one.1)),
         Chunk::ExpiredLogins(all) => all.into_iter().for_each(|one| state.accounts.expired_logins.insert(one.0, one.1)),
         Chunk::Intents(intents) => {
-            intents.into_iter().for_each(|(seq, at, id)| state.answered.intents.insert(seq, at, id));
+            intents.into_iter().for_each(|(seq, at, id)| state.replies.intents.insert(seq, at, id));
         }
         Chunk::Policies(policies) => state.policies.extend(policies),
         Chunk::TimesSet(times) => state.times_set = times,
@@ -385,7 +385,7 @@ fn load(state: &mut State, chunk: Chunk) {
         }
         Chunk::Unlocked(users) => users.iter().for_each(|(user, after)| state.accounts.locks.unlock(user, *after)),
         Chunk::Keys(keys) => {
-            keys.into_iter().for_each(|(user, key, reply, at)| state.answered.keys.insert((user, key), reply, at));
+            keys.into_iter().for_each(|(user, key, reply, at)| state.replies.keys.insert((user, key), reply, at));
         }
         Chunk::UserGroups(groups) => {
             groups.iter().for_each(|(name, roles)| state.accounts.user_groups.put_roles(name, roles));

@@ -49,7 +49,7 @@ pub(super) enum KeyStatus {
 
 /// Returns the journal position of the reply to this intent, if it is still remembered.
 pub(super) fn reply_seq(state: &State, id: IntentId) -> Option<u64> {
-    let (seq, at) = state.answered.intents.get(id)?;
+    let (seq, at) = state.replies.intents.get(id)?;
     (at.plus_ms(INTENT_MEMORY_MS) >= state.now).then_some(seq)
 }
 
@@ -76,7 +76,7 @@ pub(super) fn token_of_key(state: &State, intent: &Intent) -> Option<u64> {
 }
 
 fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
-    let (before, at) = state.answered.keys.get(user, key)?;
+    let (before, at) = state.replies.keys.get(user, key)?;
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
@@ -87,7 +87,7 @@ pub(super) fn remember(state: &mut State, record: &Record) {
         return;
     }
     if record.kind.class() == Class::Audit {
-        state.answered.intents.insert(record.seq, state.now, record.intent);
+        state.replies.intents.insert(record.seq, state.now, record.intent);
     }
     let Some(key) = &record.key else { return };
     let token = match &record.outcome {
@@ -96,11 +96,11 @@ pub(super) fn remember(state: &mut State, record: &Record) {
         Outcome::Done(events) => events.iter().find_map(created_id),
     };
     let reply = KeyReply { seq: record.seq, body: key.body, token };
-    state.answered.keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
+    state.replies.keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
     if state.rules.has_account_limits() {
-        state.answered.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
+        state.replies.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
     }
-    debug_assert!(state.answered.keys.is_consistent(), "each key has one answer");
+    debug_assert!(state.replies.keys.is_consistent(), "each key has one answer");
 }
 
 /// Returns the id of the token, session or queue entry that an event creates or renews.
@@ -138,7 +138,7 @@ pub(super) fn trim(state: &mut State) {
     } else {
         (MAX_INTENTS_BEFORE_RULES_8, MAX_KEYS_PER_ACCOUNT)
     };
-    let intents = &mut state.answered.intents;
+    let intents = &mut state.replies.intents;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
         let max = if at.plus_ms(RECENT_INTENT_MS) >= now { max_recent } else { MAX_INTENTS_BEFORE_RULES_8 };
@@ -147,7 +147,7 @@ pub(super) fn trim(state: &mut State) {
         }
         intents.remove_oldest();
     }
-    let keys = &mut state.answered.keys;
+    let keys = &mut state.replies.keys;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = keys.oldest() else { break };
         if keys.len() <= max_keys && at.plus_ms(KEY_MEMORY_MS) >= now {

@@ -82,7 +82,7 @@ pub struct State {
     /// Nodes, and tickets for new ones.
     pub nodes: Nodes,
     /// Recent replies, remembered so that no request is executed twice.
-    pub answered: Replies,
+    pub replies: Replies,
 
     // The rest is stored in separate chunks of a checkpoint, so that checkpoints of the first release stay readable.
     /// Seats: types, sessions, queues.

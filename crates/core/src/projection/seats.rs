@@ -15,7 +15,7 @@ use crate::domain::time::Day;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TypeView<'a> {
     /// The sums of its licenses.
-    pub kind: &'a SeatType,
+    pub seat_type: &'a SeatType,
     /// The current use.
     pub tally: Tally,
     /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held.
@@ -54,11 +54,10 @@ pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
 
 fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
     let tally = state.seats.tally(&seat_type.name);
-    let kind = seat_type;
     TypeView {
-        kind: seat_type,
+        seat_type,
         tally,
-        free: kind.count.saturating_sub(tally.held),
+        free: seat_type.count.saturating_sub(tally.held),
         free_workers: seat_type.workers.saturating_sub(tally.workers),
         estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
     }

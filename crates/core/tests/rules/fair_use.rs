@@ -334,7 +334,7 @@ fn a_flood_does_not_break_deduplication_for_other_accounts() {
         let refused = || Command::User(UserCommand::ChangePassword { name: "idx7".into(), password: "".into() });
         let flood: Vec<_> = (0..=100_000).map(|at| world.intent(world.user("idx7"), key(at), refused())).collect();
         world.batch(&flood);
-        let replies = &world.ledger.state.answered;
+        let replies = &world.ledger.state.replies;
         let has_key = |user: &str, key: &str| replies.keys.get(&Name::from(user), &Name::from(key)).is_some();
         assert_eq!([has_key("ci", "0"), has_key("idx7", "0"), has_key("idx7", "1")], [is_remembered, false, true]);
         assert_eq!(replies.intents.get(honest.id).is_some(), is_remembered);

@@ -182,7 +182,7 @@ fn deduplication_survives_setting_time_back() {
     assert!(matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Repeated { .. }));
     world.now += 2 * DAY_MS;
     assert!(matches!(world.run_keyed(admin, key(), command()), Outcome::Done(_)), "it is forgotten after a day");
-    let oldest = world.ledger.state.answered.intents.by_seq().values().map(|(at, _)| *at).max();
+    let oldest = world.ledger.state.replies.intents.by_seq().values().map(|(at, _)| *at).max();
     assert!(oldest <= Some(Moment(world.now)), "nothing is remembered until years from now");
 }
 

@@ -253,8 +253,7 @@ pub(crate) async fn start(
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
     ignore(hold.set(Arc::clone(&shared)));
 
-    let machine = Machine::new(Arc::clone(&shared), applied_state, position);
-    let raft = build_raft(&shared, config, log, machine).await?;
+    let raft = build_raft(&shared, config, log, Machine::new(Arc::clone(&shared), applied_state, position)).await?;
     if !restores && let Some(reason) = find_rollback(&shared, vote.as_ref(), last.as_ref()).await {
         shared.flusher.end(Order::Stop);
         return Err(StartError::Other(reason));

@@ -308,17 +308,17 @@ const CHECKOUTS: [(&str, &str); 6] = [
 fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
     let views: Vec<TypeView<'_>> = seats::types(state).take(MAX_SERIES).collect();
     let mut each = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
-        text.gauge(name, views.iter().map(|view| (vec![&view.kind.name], value(number(view)))));
+        text.gauge(name, views.iter().map(|view| (vec![&view.seat_type.name], value(number(view)))));
     };
-    each(metrics::SEATS_LIMIT, &|view| view.kind.count);
+    each(metrics::SEATS_LIMIT, &|view| view.seat_type.count);
     each(metrics::SEATS_IN_USE, &|view| view.tally.held);
     each(metrics::SEATS_KEPT, &|view| view.tally.held_back);
     each(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
     each(metrics::SEATS_WAITING, &|view| view.tally.waiting);
-    each(metrics::WORKERS_LIMIT, &|view| view.kind.workers);
+    each(metrics::WORKERS_LIMIT, &|view| view.seat_type.workers);
     each(metrics::WORKERS_IN_USE, &|view| view.tally.workers);
     for (view, (result, reason)) in views.iter().flat_map(|view| CHECKOUTS.map(|of| (view, of))) {
-        let seat_type = view.kind.name.to_string();
+        let seat_type = view.seat_type.name.to_string();
         counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type, "result" => result, "reason" => reason).increment(0);
     }
     releases.record(state);

@@ -49,14 +49,14 @@ pub(super) async fn licenses(call: &Call) -> Result {
     let (view, caller) = optional_caller(call).await?;
     let state = &view.state;
     let types: Vec<LicenseType> = seats::types(state)
-        .filter(|view| view.kind.licensed)
+        .filter(|view| view.seat_type.licensed)
         .map(|view| license_type(state, &view, caller.is_some()))
         .collect();
     Ok(render(StatusCode::OK, media, &types))
 }
 
 fn license_type(state: &State, view: &TypeView<'_>, known: bool) -> LicenseType {
-    let kind = view.kind;
+    let kind = view.seat_type;
     let limits = state.jobs.limits.get(&kind.name).filter(|_| known);
     LicenseType {
         shortname: kind.name.to_string(),

@@ -85,7 +85,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     seats_back(state, back);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
-    state.answered.redate(to, |at| back.moment(at));
+    state.replies.redate(to, |at| back.moment(at));
     // Report ids are stored with a time that is one hour ahead.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);

@@ -240,12 +240,6 @@ impl License {
         }
     }
 
-    /// Returns true if it counts at this moment.
-    #[must_use]
-    pub fn standing(&self, state: &State, at: Moment) -> LicenseStatus {
-        self.status(state, at)
-    }
-
     /// Returns the license's status at this time.
     #[must_use]
     pub fn status(&self, state: &State, at: Moment) -> LicenseStatus {

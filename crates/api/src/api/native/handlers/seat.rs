@@ -51,7 +51,7 @@ pub(super) fn may_see(call: &Call) -> Result<()> {
 }
 
 fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
-    let (kind, tally) = (view.kind, view.tally);
+    let (kind, tally) = (view.seat_type, view.tally);
     schema::SeatType {
         product: kind.name.to_string(),
         description: kind.description.to_string(),
@@ -85,10 +85,8 @@ fn one(state: &State, name: &str) -> Result {
     let view = known(state, name)?;
     let mut converted = kind(state, &view);
     converted.rules = Some(rules(&state.seats.rules_of(name)));
-    let reservations = seats::reservations(state, &view.kind.name).map(|(principal, kept)| schema::SeatReservation {
-        principal: principal.to_string(),
-        seats: kept.seats,
-        used: kept.used,
+    let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
+        schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
     });
     converted.reservations = Some(reservations.collect());
     Ok(Response::ok(&converted).with_etag(converted.etag.as_ref()))
@@ -144,7 +142,7 @@ pub(in crate::api::native) async fn reserve(call: &mut Call) -> Result {
 pub(in crate::api::native) fn queue(call: &Call) -> Result {
     let name = call.path_param(0);
     may_see(call)?;
-    let seat_type = known(&call.view().state, name)?.kind.name.clone();
+    let seat_type = known(&call.view().state, name)?.seat_type.name.clone();
     let all = call.caller().may(Right::View);
     let me = call.caller().actor.user.clone();
     let total = call.view().state.seats.tally(name).waiting;
