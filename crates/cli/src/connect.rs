@@ -153,7 +153,7 @@ impl ClientOptions {
                 let message = match stored.expires.filter(|expires| expires.millis() <= super::now().0) {
                     // The node cannot report this itself, because it may already have deleted the token.
                     Some(expires) => format!("the login for context {name} expired at {expires}"),
-                    None => format!("the login for context {name} is no longer valid"),
+                    None => format!("the login for context {name} is no longer valid: {}", failure.message),
                 };
                 let context = if self.context_name().is_some() { format!(" --context {name}") } else { String::new() };
                 Failure::new(failure.exit, message).hint(format!("sign in again: quartermaster login{context}"))
