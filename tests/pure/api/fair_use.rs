@@ -67,7 +67,10 @@ async fn one_hostile_reporter_changes_no_honest_total_and_adds_a_bounded_number_
     assert!(halfway - before < 2 << 20);
 
     let attention = lines(&estate.get("attention").await["items"], &["text"]);
-    assert!(attention.contains(&"user idx7 has reached its daily limit for reported bytes".to_owned()), "{attention:?}");
+    assert!(
+        attention.contains(&"user idx7 has reached its daily limit for reported bytes".to_owned()),
+        "{attention:?}"
+    );
     for (query, records) in [("", 100), ("&audit=false", 240)] {
         let page = estate.get(&format!("journal?kind=return_seat&limit=1000{query}")).await;
         assert_eq!(page["records"].as_array().map(Vec::len), Some(records));
