@@ -178,6 +178,11 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     Ok(Opened { log, db, applied_state, position, replayed, first })
 }
 
+/// Opens the databases on a blocking thread, because replaying the journal can take a while.
+async fn open_in_background(options: Options, phase: Arc<watch::Sender<Phase>>) -> Result<Opened, StartError> {
+    tokio::task::spawn_blocking(move || open(&options, &phase)).await.map_err(StartError::other)?
+}
+
 /// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
 ///
 /// # Errors
@@ -189,9 +194,7 @@ pub(crate) async fn start(
     hold: &OnceLock<Arc<Shared>>,
 ) -> Result<Running, StartError> {
     let config = options.timing.config(&options.cluster)?;
-    let opening = options.clone();
-    let progress = Arc::clone(&phase);
-    let opened = tokio::task::spawn_blocking(move || open(&opening, &progress)).await.map_err(StartError::other)??;
+    let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
     let Opened { mut log, db, applied_state, position, replayed, first } = opened;
     let handle = log.handle();
     // A restore is pending as long as the records on disk still belong to the old cluster.

@@ -16,9 +16,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::AdoptRules => "A new rules version applies from the record that adopts it.",
         Kind::TrustKey | Kind::DistrustKey => "A signed license is valid only while its issuer's key is trusted.",
         Kind::InstallLicense => "A license signed by a trusted key is valid from its start until it expires.",
-        Kind::ReplaceLicense => {
-            "Only one license for this product is in force at a time, so a new license replaces the old one."
-        }
+        Kind::ReplaceLicense => "This product has one license at a time, so a new license replaces the old one.",
         Kind::RemoveLicense => "A removed license stops counting immediately.",
         Kind::RevokeLicense => "A revoked license stops counting, and can never be installed again.",
         Kind::GrantBuiltin | Kind::StartGrant => "A built-in license needs no issuer; a trial is granted once.",
