@@ -88,7 +88,8 @@ def commands(binary: Path) -> dict[str, Any]:
 def command(text: str) -> dict[str, Any]:
     parts = {heading: dict(map(entry, entries)) for heading, entries in sections(text).items() if entries}
     arguments = parts.get("Arguments", {})
-    # what may be left out may still be given
+    # A repeatable argument may still be given once, and an optional one may still be given.
+    arguments.update({name.removesuffix("..."): about for name, about in arguments.items()})
     arguments.update({f"<{name[1:-1]}>": about for name, about in arguments.items() if name.startswith("[")})
     return parts
 
