@@ -12,7 +12,7 @@ use super::intern::text_hash;
 const EMPTY: u64 = 0;
 /// Code for the first occurrence of a string, which is followed by its bytes.
 const FRESH: u64 = 1;
-/// Code for the first dictionary entry. Later entries count up from here.
+/// Code for the first dictionary entry. Later entries have consecutive codes.
 const FIRST: u64 = 2;
 /// Maximum size of a writer's lookup table, which is enough for the strings in a thousand reports.
 const MAX_SLOTS: usize = 4_096;
@@ -26,8 +26,8 @@ const NUMBER_BITS: u32 = 7;
 /// Set in a byte when more bytes of the number follow.
 const CONTINUATION: u8 = 1 << NUMBER_BITS;
 
-/// A string that may occur repeatedly. A decoded string carries its dictionary index, so that code that has seen the
-/// index before can skip hashing the string.
+/// A string that may occur repeatedly. A decoded string carries its dictionary index, which lets callers avoid
+/// hashing the same string twice.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CodedText<'a> {
     text: &'a str,

@@ -78,7 +78,7 @@ pub fn text_hash(text: &str) -> u64 {
     let mix = |sum: u64, word: u64| (sum ^ word).wrapping_mul(SPREAD).rotate_left(29);
     let text = text.as_bytes();
     let sum = text.as_chunks::<8>().0.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
-    // Mixing in the last 8 bytes, or all of a shorter string, avoids padding the final chunk.
+    // Mix in the last 8 bytes (or the whole string if it is shorter), so that the final chunk needs no padding.
     let last = text.last_chunk::<8>().map(|last| u64::from_le_bytes(*last));
     let last = last.unwrap_or_else(|| text.iter().fold(0, |last, byte| last << 8 | u64::from(*byte)));
     mix(sum, last).wrapping_mul(SPREAD)

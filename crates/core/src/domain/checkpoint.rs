@@ -46,9 +46,9 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
-/// The format number of a chunk since rules version 6. The encoding is unchanged. Version 0.1 does not check the rules
-/// version when it loads a checkpoint or snapshot, so the new number is what stops it from continuing under its old
-/// rules.
+/// The format number of a chunk since rules version 6. The encoding is unchanged, but the new number makes version 0.1
+/// reject the chunk. That release does not check the rules version when it loads a checkpoint or snapshot, and would
+/// otherwise continue under its old rules.
 const UPGRADED_FORMAT: u8 = 2;
 /// Maximum number of entries in one chunk. For slaves, that is about a megabyte.
 const MAX_ENTRIES_PER_CHUNK: usize = 4_096;
@@ -86,7 +86,7 @@ enum Chunk {
     Issues(Vec<(Format, Name, u64)>),
     /// The user, address and start time of each lockout.
     LockOuts(Vec<(Name, Name, Begun)>),
-    /// When users were last unlocked.
+    /// The time at which each user was last unlocked.
     Unlocked(Vec<(Name, u64)>),
     /// Ids of the administrator resets that were executed.
     AdminResets(Vec<Hash>),
@@ -95,25 +95,25 @@ enum Chunk {
     /// Omitted if there is neither a schedule nor a backup.
     Backups(Box<Backups>),
     Ancestors(Vec<Ancestor>),
-    /// Licenses that expired today and were removed.
+    /// Licenses that were removed after they expired on the current day.
     RemovedToday(Vec<Arc<License>>),
     /// The quotas of a day that still accepts late reports.
     LateQuotas(Day, Arc<DayQuotas>),
-    /// When pools were deleted.
+    /// The day on which each deleted pool was deleted.
     DeletedPools(Vec<(PoolUid, Day)>),
     /// Borrow proofs that are still valid after their seats have ended.
     Proofs(Vec<((Name, u64), Moment)>),
-    /// The most recent outage during which leases were held.
+    /// The most recent outage during which there were active leases.
     Outage(Outage),
     /// Sessions and queue entries whose leases were extended after an outage.
     Silent(Vec<u64>),
     /// One source, with its history.
     Source(Name, Arc<Source>),
-    /// When tokens were last used.
+    /// The time at which each token was last used.
     TokenUse(Vec<(u64, Moment)>),
     ExpiredTokens(Vec<(Moment, Hash)>),
     ExpiredLogins(Vec<(Moment, Hash)>),
-    /// How much of its limits each account has used.
+    /// Each account's usage counters for the fair-use limits.
     FairUse(Vec<fair_use::Entry>),
     /// Users, and the sources that they are bound to.
     UserSources(Vec<(Name, Name)>),
@@ -208,8 +208,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 
-/// Returns the chunks for changed licenses and pools that are still needed to account for recent days. There are none
-/// before rules version 7.
+/// Returns the chunks that describe removed licenses, past quotas and deleted pools, which are still needed to account
+/// for recent days. There are none before rules version 7.
 fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
     let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));

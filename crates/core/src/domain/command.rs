@@ -24,15 +24,15 @@ use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 
-/// The unique id of an intent. It identifies the node that accepted the intent and the run of that node's process, and
-/// includes a counter.
+/// The unique id of an intent. It consists of the id of the node that accepted the intent, a number that identifies
+/// the node's process, and a counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IntentId {
     /// The id of the node that accepted the intent.
     pub node: u64,
     /// A random number chosen when the node started, so that ids are not reused after a restart.
     pub run: u64,
-    /// Counts up from 0 within the run.
+    /// A counter that starts at 0 each time the node starts.
     pub number: u64,
 }
 
@@ -53,7 +53,7 @@ pub struct IdempotencyKey {
 /// A command and the actor that requested it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
-    /// Lets the node that accepted the intent propose it again without executing it twice.
+    /// The unique id, which lets the accepting node propose the intent again without it being executed twice.
     pub id: IntentId,
     pub actor: Actor,
     /// The client's idempotency key, if it sent one.
@@ -67,7 +67,7 @@ pub struct Intent {
 /// A change to the cluster. New variants go at the end, because the encoding stores the variant's index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The first entry of a cluster's log: its identity, its first node and its first administrator.
+    /// Initializes a cluster with its identity, first node and first administrator. This is the first log entry.
     InitCluster(super::cluster::InitCluster),
     /// Changes cluster settings. Absent fields are left unchanged.
     ChangeSettings(ChangeSettings),
@@ -119,7 +119,7 @@ pub enum Command {
     },
     /// Manages users, roles and tokens.
     User(UserCommand),
-    /// Manages the one-time tickets with which nodes join.
+    /// Manages the one-time tickets that nodes use to join the cluster.
     Ticket(TicketCommand),
     /// Adds, updates or removes a node.
     Node(NodeCommand),
@@ -127,7 +127,7 @@ pub enum Command {
     Mark,
     /// Checks out, renews, returns or reserves seats.
     Seat(SeatCommand),
-    /// Submits or cancels a job on a seat, or closes the session.
+    /// Submits or cancels a job in a session, or closes the session.
     Job(JobCommand),
     /// Sets a policy for the whole cluster.
     SetPolicy {
@@ -147,8 +147,8 @@ pub enum Command {
     },
     /// Adopts newer rules (`cluster upgrade --finalize`).
     ///
-    /// This is a separate command because version 0.1 cannot decode it and therefore stops. That version would merely
-    /// refuse [`Command::AdoptRules`], and its journal would then diverge from those of the other nodes.
+    /// This is a separate command so that a node running version 0.1 fails to decode it and stops. Such a node would
+    /// merely refuse [`Command::AdoptRules`] and keep running, and its journal would diverge from the others.
     UpgradeRules {
         /// The rules version.
         rules: u32,

@@ -138,25 +138,25 @@ pub enum CommandKind {
     ExtendSeats,
     /// [`Command::MoveSlaves`]
     MoveSlaves,
-    /// A source was read, and its licenses or limits have changed.
+    /// An agent read a source and found that its licenses or limits had changed.
     DescribeSource,
-    /// An agent read a source, or failed to.
+    /// An agent read a source, or reported that reading it failed.
     ReadSource,
-    /// A source was forgotten.
+    /// A source was removed.
     ForgetSource,
     /// [`UserCommand::RecordTokenUse`]
     RecordTokenUse,
-    /// Refusals that have no audit record of their own were counted. This kind has no command.
+    /// Records the number of refusals that have no audit record of their own. This kind has no command.
     CountRefusals,
 }
 
 /// The hash chain that a record belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Class {
-    /// Kept forever.
+    /// Records that are kept forever.
     Audit,
-    /// Kept until an age or size limit is reached. The audit chain stores the head of each day's bulk chain, which
-    /// authenticates these records.
+    /// Records that are kept until an age or size limit is reached. They are authenticated by the head of each day's
+    /// bulk chain, which is stored in the audit chain.
     Bulk,
 }
 

@@ -1,7 +1,7 @@
 //! Deadlines: the start and end of licenses, the end of the license day, and the expiry of jobs, seats and credentials.
 //!
-//! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next. In the meantime,
-//! the rules already treat overdue items as ended.
+//! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next batch. In the
+//! meantime, the rules already treat overdue items as expired.
 
 use super::command::CommandKind;
 use super::event::Event;

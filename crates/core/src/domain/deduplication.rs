@@ -16,17 +16,17 @@ use super::state::State;
 
 /// How long an intent's id is remembered. This is longer than any node keeps retrying a proposal.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
-/// Maximum number of remembered intents: ten minutes at 100 audit records per second.
+/// Maximum number of remembered intents, which is enough for ten minutes at 100 audit records per second.
 pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
-/// Since rules version 8, intents younger than this are kept even if there are more than
-/// [`MAX_INTENTS_BEFORE_RULES_8`]. Otherwise, a flood from one account could cause another account's request to be
-/// executed twice. The value is three times the default request timeout.
+/// Since rules version 8, intents younger than this are kept even if the table exceeds [`MAX_INTENTS_BEFORE_RULES_8`].
+/// Otherwise, a flood of requests from one account could cause another account's request to be executed twice. The
+/// value is three times the default request timeout.
 const RECENT_INTENT_MS: u64 = 15_000;
 /// Maximum number of remembered intents, including those younger than [`RECENT_INTENT_MS`].
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
 /// How long an idempotency key is remembered. Clients conventionally expect one day.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// Maximum number of idempotency keys per account. This many keys use about 20 MB. Before rules version 8, the limit
+/// Maximum number of idempotency keys per account, which take about 20 MB in total. Before rules version 8, the limit
 /// applied to the whole cluster.
 pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
 /// Maximum number of idempotency keys in the cluster (since rules version 8). This leaves room for other accounts when
@@ -80,8 +80,8 @@ fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
-/// Remembers a record as the reply to its intent and idempotency key. Entries use the state's timestamp, because a
-/// record that sets cluster time still carries the old time.
+/// Stores a record's position as the reply for its intent and idempotency key. The entries use the state's timestamp,
+/// because a record that sets cluster time still carries the old time.
 pub(super) fn remember(state: &mut State, record: &Record) {
     if matches!(record.outcome, Outcome::Repeated { .. }) || record.intent == IntentId::NONE {
         return;
@@ -129,8 +129,8 @@ fn is_final(refusal: &Refusal) -> bool {
     )
 }
 
-/// Evicts entries that are too old or over the limits. Each call evicts only a few, so that the first record after an
-/// idle night is not slow.
+/// Evicts entries that are too old or over the limits. Each call evicts only a few, so that the first write after a
+/// long idle period is not slow.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
     let (max_recent, max_keys) = if state.rules.has_account_limits() {

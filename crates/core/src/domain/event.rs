@@ -81,7 +81,7 @@ pub enum Event {
         /// The display name.
         label: Name,
     },
-    /// A slave was forgotten.
+    /// A slave was removed.
     SlaveForgotten { slave: SlaveId },
     /// A user was created or changed.
     UserPut { name: Name, user: User },
@@ -104,9 +104,9 @@ pub enum Event {
         /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// A user was locked out from logging in from an address.
+    /// Logins by a user from one address were locked out.
     LockedOut {
-        /// The user name in the failed logins.
+        /// The user name that the failed logins used.
         user: Name,
         /// The address that the failed logins came from.
         address: Name,
@@ -128,7 +128,7 @@ pub enum Event {
     NodeJoined { node: u64, address: NodeAddress },
     /// A node was removed permanently.
     NodeRemoved { node: u64 },
-    /// Every node computes the digest of its state as it was before this record.
+    /// Marks a position at which every node computes the digest of its state, excluding this record.
     StateMarked,
     /// A slave's epoch had too many gaps, so the oldest gap was closed. Reports that fall into that gap will be
     /// refused.
@@ -180,7 +180,7 @@ pub enum Event {
     },
     /// All of a user's lockouts ended, and earlier failed logins no longer count.
     UserUnlocked { name: Name },
-    /// An administrator reset was executed. Its request cannot be used again.
+    /// An administrator account was reset. The same reset request cannot be used again.
     AdminReset { request: Hash },
     /// An administrator set cluster time. The record itself still carries the old time.
     TimeSet {
@@ -210,7 +210,7 @@ pub enum Event {
         /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// Records how many of an account's requests were refused on the current day without an audit record of their own.
+    /// Records how many of an account's requests were refused today without getting an audit record of their own.
     RefusalsCounted(Box<RefusalCount>),
     /// A user's source binding was set or removed.
     UserBound { name: Name, source: Option<Name> },
@@ -235,7 +235,8 @@ pub struct ReportCounted {
     pub bytes: u64,
     /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
-    /// The rows that were counted, squashed if they had too many distinct tuples. Empty if the report was not counted.
+    /// The rows that were counted. They are squashed if there were too many distinct ones, and the list is empty if
+    /// the report was not counted.
     #[serde(deserialize_with = "super::slave::rows")]
     pub rows: Rows,
     /// The reported gauges.

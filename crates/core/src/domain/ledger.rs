@@ -31,7 +31,7 @@ const SET_TIME_FORMAT: u8 = 2;
 /// The format number of the first batch after an outage, since rules version 7. Its layout is that of
 /// [`SET_TIME_FORMAT`].
 const OUTAGE_FORMAT: u8 = 3;
-/// Maximum length of a recorded panic message, which is enough to identify the rule.
+/// Maximum length of a recorded panic message. This is long enough to identify the rule that panicked.
 const MAX_PANIC_CHARS: usize = 200;
 
 /// A record and its stored form.
@@ -136,8 +136,9 @@ impl Ledger {
         budget
     }
 
-    /// Returns the stamp to apply, which never moves time backward. A stamp that predates a correction of cluster time
-    /// is replaced, because it would undo the correction. A new time zone does not move the current day.
+    /// Returns the stamp to apply, adjusted so that time never moves backward. A stamp that predates a correction of
+    /// cluster time is replaced, because it would undo the correction. A time zone change does not change which license
+    /// day is current.
     fn valid_stamp(&self, stamp: &Stamp) -> Stamp {
         let State { now, calendar, times_set, .. } = self.state;
         if stamp.times_set < times_set {
@@ -211,8 +212,8 @@ impl Ledger {
     }
 
     fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
-        // Only audit intents are remembered. Bulk commands are harmless to repeat: reports, for example, have their own
-        // sequence numbers.
+        // Only intents that produce audit records are deduplicated here. Bulk commands are safe to repeat: reports, for
+        // example, have their own sequence numbers.
         if intent.command.kind().class() == Class::Audit
             && let Some(seq) = deduplication::reply_seq(&self.state, intent.id)
         {
@@ -318,7 +319,7 @@ fn take_chunk(intents: &mut impl Iterator<Item = Intent>, to: &mut Vec<Intent>) 
     !to.is_empty()
 }
 
-/// Returns the slave of an intent's report, if there is exactly one report.
+/// Returns the reporting slave if the intent contains exactly one usage report.
 fn only_slave_of(intent: &Intent) -> Option<&str> {
     let Command::ReportUsage { reports } = &intent.command else { return None };
     reports.only_slave()

@@ -33,13 +33,13 @@ pub enum Outcome {
     Done(Vec<Event>),
     /// A rule refused the intent.
     Refused(Refusal),
-    /// The intent was proposed again, or its request was retried with the same key, and an earlier record holds the
-    /// reply.
+    /// The intent is a duplicate: it was proposed again, or its request was retried with the same idempotency key. An
+    /// earlier record holds the reply.
     Repeated {
         /// The position of the earlier record.
         seq: u64,
     },
-    /// Usage reports were processed and caused no other events. The reports stay encoded.
+    /// Usage reports were processed and caused no other events. The reports are stored in their encoded form.
     #[serde(skip)]
     Counted(CountedBatch),
 }
@@ -58,7 +58,7 @@ impl Outcome {
         }
     }
 
-    /// Returns all events, with one event for each report, for readers of the journal.
+    /// Returns all events for display in the journal. A batch of reports is expanded into one event per report.
     #[must_use]
     pub fn events(&self) -> Cow<'_, [Event]> {
         match self {
@@ -71,7 +71,7 @@ impl Outcome {
     }
 }
 
-/// A decision, with its reports already decoded, so that applying them does not decode them again.
+/// An outcome together with its decoded reports, so that they need not be decoded again when they are applied.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Decided<'a> {
     pub outcome: Outcome,
@@ -99,14 +99,14 @@ pub struct Record {
     /// Cluster time at which the record was applied.
     pub at: Moment,
     pub actor: Actor,
-    /// The intent that the record replies to, or [`IntentId::NONE`].
+    /// The intent that produced the record, or [`IntentId::NONE`].
     pub intent: IntentId,
     /// The request's idempotency key, if any.
     pub key: Option<IdempotencyKey>,
     pub kind: CommandKind,
     pub outcome: Outcome,
-    /// The origin of the request and, if it was refused, its parameters. `None` for usage reports, for the cluster's
-    /// own records, and before rules version 6.
+    /// The origin of the request and, if it was refused, its parameters. `None` for usage reports, for records that the
+    /// cluster generates itself, and before rules version 6.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
     /// True if the record was moved from the audit chain to the bulk chain because it repeats many earlier records.
@@ -173,8 +173,8 @@ impl Record {
         Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None, is_demoted: false })
     }
 
-    /// Decodes a record without its events, which may be numerous. Returns `None` unless the intent was executed and
-    /// the record has no details, as is the case for usage reports and the cluster's own records.
+    /// Decodes a record without its events, of which there may be many. Returns `None` unless the intent was executed
+    /// and the record has no details, as is the case for usage reports and records that the cluster generates itself.
     #[must_use]
     pub fn decode_without_events(bytes: &[u8]) -> Option<Record> {
         /// The variant tag of [`Outcome::Done`].

@@ -10,7 +10,7 @@ use super::license::LicenseId;
 use super::name::Name;
 use super::time::Moment;
 
-/// A refusal, with the numbers that explain it. New variants go at the end.
+/// The reason why an intent was refused, with the relevant values. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// A rule panicked, which is a bug. The command changed nothing.
@@ -31,7 +31,7 @@ pub enum Refusal {
     IdempotencyMismatch { key: Name },
     /// A name is empty or too long, or contains invalid characters.
     BadName {
-        /// The kind of thing being named.
+        /// The kind of object that the name is for.
         what: Name,
         name: Name,
     },
@@ -69,18 +69,18 @@ pub enum Refusal {
     LicenseExpired { expired: Moment },
     /// The last license of the active group cannot be removed.
     LastLicenseOfActiveGroup { group: Name },
-    /// A license names a group that does not exist, or a stack that is in another group.
+    /// A license specifies a group that does not exist, or a stack that belongs to another group.
     BadStack {
         stack: Name,
-        /// The group that the license names.
+        /// The group that the license specifies.
         group: Name,
     },
     /// This cluster has already used its trial.
     TrialUsed,
     /// The license group does not exist.
     NoSuchGroup { group: Name },
-    /// The group cannot be activated, because it has no stack or is a trial group that the cluster has switched away
-    /// from.
+    /// The group cannot be activated, because it has no stack or because it is a trial group that was deactivated
+    /// earlier.
     GroupUnavailable { group: Name },
     /// The stack does not exist.
     NoSuchStack { stack: Name },
@@ -126,7 +126,7 @@ pub enum Refusal {
     NoSuchUser { user: Name },
     /// The user already exists.
     UserExists { user: Name },
-    /// The last enabled user that may manage users cannot lose that right.
+    /// The change would leave no enabled user with the right to manage users.
     LastAdministrator { user: Name },
     /// The role does not exist.
     NoSuchRole { role: Name },
@@ -150,11 +150,11 @@ pub enum Refusal {
     NoSuchNode { node: u64 },
     /// The node was removed permanently.
     NodeWasRemoved { node: u64 },
-    /// The slave has usage on the current day, and cannot be forgotten until that day is closed.
+    /// The slave has usage on the current day, so it cannot be removed until that day is closed.
     SlaveReportedToday { slave: Name },
     /// No license grants this seat type.
     NoSuchSeatType {
-        /// Empty if the checkout named no type and no type exists.
+        /// The requested seat type. Empty if the checkout did not specify one and no seat types exist.
         seat_type: Name,
     },
     /// Every license for the seat type has expired or is otherwise invalid.
@@ -239,13 +239,13 @@ pub enum Refusal {
     LicenseRemovedForGood { license: LicenseId },
     /// The session is closing, and accepts no more jobs.
     SessionClosing { session: u64 },
-    /// No job has that key, or its result is no longer remembered.
+    /// No job has this key, or the job's result has expired.
     NoSuchJob { key: Name },
     /// The licensed number of concurrent users of the seat type has been reached.
     ConcurrentUsers { seat_type: Name, users: u64, limit: u64 },
     /// The licensed number of concurrent legal holds has been reached.
     LegalHolds { seat_type: Name, holds: u64, limit: u64 },
-    /// An audited job would read more on this license day than the threshold allows.
+    /// An audited job would exceed the threshold for data read per license day.
     AuditThreshold {
         seat_type: Name,
         /// Bytes read on this day.
@@ -254,15 +254,15 @@ pub enum Refusal {
         asked: u64,
         threshold: u64,
     },
-    /// The policy does not have this choice.
+    /// The choice is not valid for this policy.
     NoSuchChoice { policy: Policy, choice: Choice },
     /// The license was revoked.
     LicenseRevoked { license: LicenseId },
-    /// A later issue of the license has already been installed.
+    /// A later revision of the license has already been installed.
     LicenseSuperseded {
-        /// The number of this issue.
+        /// The `issue` number of this license.
         number: u64,
-        /// The highest issue number that has been installed.
+        /// The highest `issue` number that has been installed.
         newest: u64,
     },
     /// The license is not valid yet, but would become the active license as soon as it is installed.
@@ -277,7 +277,7 @@ pub enum Refusal {
         /// This cluster's name.
         cluster: Name,
     },
-    /// Current use exceeds a limit of the license.
+    /// Current usage exceeds one of the license's limits.
     LimitBelowUse {
         /// The name of the gauge.
         level: Name,
@@ -301,13 +301,13 @@ pub enum Refusal {
     AdminResetUsed,
     /// A seat token was used to manage a credential or to access another seat.
     SeatTokenOnly { id: u64 },
-    /// The object no longer has the version that the request expects.
+    /// The object has changed, so its version differs from the one that the request expects.
     ChangedMeanwhile {
         /// The kind of object.
         what: Name,
         name: Name,
     },
-    /// The request requires that the object does not exist yet, but it does.
+    /// The object already exists, but the request may only create a new one.
     NameTaken {
         /// The kind of object.
         what: Name,

@@ -1,4 +1,4 @@
-//! Sources: license servers of other products that an agent reads. A source records what such a server reported, and
+//! Sources, which are third-party license servers that an agent monitors. A source records what the server reported and
 //! when. It does not grant anything.
 
 use std::collections::{BTreeMap, BTreeSet};

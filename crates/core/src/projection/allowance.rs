@@ -1,4 +1,4 @@
-//! The resources that licenses limit, as they are named in messages and metrics.
+//! The resources that licenses limit, and their names in messages and metrics.
 
 use std::fmt;
 

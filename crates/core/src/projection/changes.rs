@@ -1,4 +1,4 @@
-//! Compares what two states allow to be used. This is how writes are previewed.
+//! Compares the entitlements of two states, in order to preview the effect of a write.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Selects the rows of a long list that will be shown, before any row is built.
+//! Selects which entries of a long list to show, so that rows are built only for those entries.
 
 use std::collections::BinaryHeap;
 

@@ -1,4 +1,4 @@
-//! The status of sources: whether they are being read, which values are current, and which expiries matter.
+//! The status of sources: whether agents are reading them, which values are current, and which expiry dates apply.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Replays only the audit records. They are kept forever, so the replay can reach any past day.
+//! Replays only the audit records. Because these are kept forever, this works for any day in the past.
 
 use crate::domain::event::Event;
 use crate::domain::evolve;

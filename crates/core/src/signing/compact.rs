@@ -1,9 +1,9 @@
-//! Single-line license keys without whitespace, which survive JSON strings, web forms and files that lost their line
-//! breaks.
+//! Single-line license keys. They contain no whitespace, so they are not damaged by JSON strings, web forms or tools
+//! that remove line breaks.
 //!
-//! `NAME.KEY.PAYLOAD.SIGNATURE`: the format's name, the issuer key's id, the claims in JSON, and the Ed25519 signature.
-//! The last two are encoded as unpadded base64url. The signature covers the format's name and the payload, so that a
-//! license key of one format is never valid in another.
+//! A key has the form `NAME.KEY.PAYLOAD.SIGNATURE`: the format's name, the issuer key's id, the claims in JSON, and the
+//! Ed25519 signature. The last two are encoded as unpadded base64url. The signature covers the format's name and the
+//! payload, so that a license key of one format is never valid in another.
 
 use std::sync::Arc;
 

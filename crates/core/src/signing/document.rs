@@ -1,4 +1,4 @@
-//! A license document of any format. This module only dispatches; the logic of each format is in its own file.
+//! A license document of any format. This module only dispatches to the modules that implement each format.
 
 use super::compact::Envelope;
 use super::keys::PublicKey;

@@ -1,16 +1,16 @@
-//! The native license format: armored text with one signed payload, which survives mail and copying.
+//! The native license format: one signed payload in ASCII armor, so that it can be safely emailed or pasted.
 //!
 //! ```text
 //! -----BEGIN QUARTERMASTER LICENSE-----
 //! Key: ed25519:0123456789abcdef
 //! Signature: (base64 of 64 bytes, on one line)
 //!
-//! (base64 of the payload, 64 characters a line)
+//! (base64 of the payload, 64 characters per line)
 //! -----END QUARTERMASTER LICENSE-----
 //! ```
 //!
-//! The payload is a JSON object of claims. The signature is Ed25519 over the payload's bytes, exactly as received; only
-//! those bytes are parsed, and only after they were verified.
+//! The payload is a JSON object of claims. The Ed25519 signature covers the payload's bytes exactly as received. Only
+//! those bytes are parsed, and only after they have been verified.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Nuix licenses, which grant seats of one type with their workers and usage limits. The claims use the product's own
-//! names. `expiry` is in milliseconds since 1970, as in the product's API, or in RFC 3339.
+//! Nuix licenses, which grant seats of one type along with workers and usage limits. The claims use the product's own
+//! names. `expiry` is either milliseconds since 1970, as in the product's API, or an RFC 3339 timestamp.
 
 use serde_json::{Map, Value, json};
 

@@ -1,15 +1,15 @@
-//! Redis Enterprise's license: a text block like the product's, with our own Ed25519 signature inside.
+//! The Redis Enterprise license format: a text block that looks like the vendor's, but has our own Ed25519 signature.
 //!
 //! ```text
 //! ----- LICENSE START -----
-//! (base64, 60 characters a line)
+//! (base64, 60 characters per line)
 //! ----- LICENSE END -----
 //! ```
 //!
-//! The base64 holds a format number, eight bytes that identify the key, 64 bytes of signature, and the payload: a JSON
-//! object of claims. The signature covers the payload's bytes exactly. Whitespace is allowed anywhere between the
-//! characters, and the two characters `\n` count as a line ending, because email, YAML and shells change line endings.
-//! The block is stored in canonical form.
+//! The decoded data consists of a format number, an 8-byte key id, a 64-byte signature, and the payload, which is a
+//! JSON object of claims. The signature covers exactly the payload's bytes. Whitespace is allowed anywhere in the
+//! base64 text, and a literal `\n` counts as a line ending, because email, YAML and shells change line endings. The
+//! block is stored in canonical form.
 
 use std::sync::Arc;
 

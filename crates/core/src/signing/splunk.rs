@@ -1,4 +1,4 @@
-//! Splunk's license file: XML like the product's, with our own Ed25519 signature.
+//! The Splunk license format: XML with the same structure as the vendor's, but with our own Ed25519 signature.
 //!
 //! ```xml
 //! <?xml version="1.0" encoding="UTF-8"?>

@@ -1,5 +1,5 @@
-//! Recovery of license documents that were altered by mail, a web form or an editor: quoted, indented, wrapped or
-//! joined lines, surrounding text, or an extra layer of encoding.
+//! Recovery of license documents that were altered by email, a web form or an editor. Handles lines that were quoted,
+//! indented, wrapped or joined, as well as surrounding text and an extra layer of encoding.
 //!
 //! The results are only candidates. Each is parsed and verified like any other document, so only the signature decides
 //! whether it is accepted.

@@ -1,5 +1,5 @@
-//! Recognition of license files that a vendor signed. They cannot be verified here, but recognizing them lets us show
-//! their terms and tell the user what to do.
+//! Detection of license files that were signed by a vendor. They cannot be verified here, but detecting them lets us
+//! show their terms and tell the user what to do.
 
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};

@@ -1,4 +1,4 @@
-//! Recovery of an administrator account that was disabled or deleted, or has lost its role or password.
+//! Recovery of an administrator account that was disabled or deleted, or whose role or password was lost.
 
 use super::user::User;
 use super::{check_not_system, check_password};

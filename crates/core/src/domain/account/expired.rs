@@ -1,4 +1,5 @@
-//! Hashes of expired tokens. Since rules version 8, these are kept so that the error can say that a token has expired.
+//! Hashes of expired tokens. Since rules version 8, they are kept so that a client that uses an expired token gets a
+//! specific error.
 
 use crate::domain::name::{Hash, Map, Set};
 use crate::domain::time::Moment;

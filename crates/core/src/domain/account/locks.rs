@@ -1,4 +1,4 @@
-//! The table of lockouts, with its index.
+//! The table of login lockouts and its index.
 
 use serde::{Deserialize, Serialize};
 

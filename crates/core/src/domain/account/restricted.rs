@@ -1,4 +1,5 @@
-//! Restricted tokens. They cannot create credentials, so access ends when the token expires or is revoked.
+//! Restricted tokens. Such a token cannot create other credentials, so its holder loses access when it expires or is
+//! revoked.
 
 use super::user::{Credential, Token, TokenKind, UserCommand};
 use crate::domain::cluster::node::TicketCommand;

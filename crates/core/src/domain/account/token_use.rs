@@ -1,5 +1,5 @@
-//! Tracks when each token was last used (since rules version 8). Each node collects token uses and records them in
-//! batches.
+//! Tracks when each token was last used (since rules version 8). Each node notes which tokens are used, and writes
+//! that information to the log in batches.
 
 use super::user::Token;
 use crate::domain::event::Event;

@@ -1,4 +1,4 @@
-//! Cluster-wide policies for cases where a product's documentation and the product itself differ.
+//! Cluster-wide policies for cases where a product's actual behavior differs from its documentation.
 //!
 //! A policy has a name and a few choices. The first choice applies until an operator sets another one.
 

@@ -1,4 +1,4 @@
-//! Lets an administrator correct cluster time after it was taken from incorrect clocks.
+//! Lets an administrator correct cluster time if it was derived from clocks that were wrong.
 //!
 //! When time moves forward, the skipped deadlines are handled the same way as after an outage. When it moves back,
 //! everything that was created under the wrong time is shifted by the same amount, so it keeps its remaining lifetime

@@ -1,4 +1,4 @@
-//! Built-in licenses, which need no issuer: their names and contents.
+//! The names and terms of the built-in licenses, which need no issuer.
 
 use super::in_force;
 use super::{BuiltinGrant, Format, License, LicenseId, Meter, Term};

@@ -1,4 +1,4 @@
-//! The future state of licenses, for previews.
+//! Computes the state of the licenses at a future time, for use in previews.
 
 use super::validity::end_of;
 use super::{due, stack};

@@ -1,7 +1,7 @@
-//! The terms under which a vendor's own program runs, since rules version 7.
+//! The license terms for a vendor's own program, since rules version 7.
 //!
-//! The program enforces these terms itself, using the proof of its seat. The site is not part of the state, so it is
-//! checked by the node that accepts the license.
+//! The program enforces these terms itself, using its seat proof. The cluster's site id is not part of the state, so
+//! site restrictions are checked by the node that accepts the license.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Licenses that cannot be installed again, because they were revoked or superseded by a later issue.
+//! Licenses that cannot be installed again, because they were revoked or superseded by a later revision.
 
 use super::in_force;
 use super::{Format, License, LicenseId, Term};

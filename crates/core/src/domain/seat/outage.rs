@@ -1,9 +1,9 @@
-//! Extension of leases after an outage. No lease may end during an outage, because clients cannot renew it.
+//! Extension of leases after an outage. Leases must not expire during an outage, because clients cannot renew them.
 //!
-//! The leader marks its first batch after an outage. Every seat and queue entry that was alive when the outage began
-//! then gets a full lease. If another outage follows before the holder is heard from, the lease only keeps its
-//! remaining time. Otherwise, a cluster that restarts often would never release the seats of dead clients. Borrowed
-//! seats are not extended.
+//! The leader marks its first batch after an outage. Every seat and queue entry that was active when the outage began
+//! then gets a full lease. If another outage occurs before the client renews that lease, the lease is extended only by
+//! the time that it had left. Otherwise, a cluster that restarts often would never release the seats of dead clients.
+//! Borrowed seats are not extended.
 //!
 //! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.

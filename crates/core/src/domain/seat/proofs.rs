@@ -1,4 +1,4 @@
-//! Outstanding borrow proofs. A proof cannot be recalled, so it counts against the borrow limit until it expires, even
+//! Outstanding borrow proofs. A proof cannot be revoked, so it counts against the borrow limit until it expires, even
 //! if its seat has ended or was borrowed again for a shorter time.
 
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Seat types, which total the seats in all installed licenses of any format. They are recomputed whenever a license
-//! changes.
+//! Seat types. Each one sums the seats of that type across all installed licenses, regardless of their format. The sums
+//! are recomputed whenever a license changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

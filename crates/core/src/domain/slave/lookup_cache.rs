@@ -1,7 +1,7 @@
-//! A cache of where slaves were last found. A lookup reads one cache line instead of searching a tree of a million
-//! slaves.
+//! A cache of each slave's last known position in the table. A lookup reads one cache line instead of searching a tree
+//! of a million slaves.
 //!
-//! An entry may be wrong, so the caller checks the slave that it finds.
+//! An entry may be wrong, so the caller must verify that it found the right slave.
 
 use crate::codec::intern::text_hash;
 

@@ -1,4 +1,4 @@
-//! The array that holds the slaves: a persistent tree with narrow nodes.
+//! The array that holds the slaves, implemented as a persistent tree with a small branching factor.
 
 use std::sync::Arc;
 

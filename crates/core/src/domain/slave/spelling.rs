@@ -1,5 +1,5 @@
-//! GUIDs with different spellings: in upper case, without hyphens, or in braces. Since rules version 6, all spellings
-//! refer to one slave, which keeps the spelling that was seen first.
+//! Handling of alternative spellings of a GUID: in upper case, without hyphens, or in braces. Since rules version 6,
+//! all spellings refer to the same slave, which keeps the spelling that was seen first.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! The table of all slaves: an index by GUID, and a separate array with the slaves.
+//! The table of all slaves, which consists of an array of slaves and a separate index by GUID.
 //!
-//! Every report changes a slave. This copies the slave and the tree nodes on the path to it, because a frozen view
-//! still refers to the old ones. The index changes only when a slave is added or removed. The array has narrow nodes,
-//! so that a copy changes tens of reference counts instead of hundreds, however many slaves there are.
+//! Every report changes a slave. The slave and the tree nodes on its path must then be copied, because a frozen view
+//! still refers to the old ones. The index changes only when a slave is added or removed. The array is a tree with a
+//! small branching factor, so a copy updates tens of reference counts instead of hundreds, however many slaves exist.
 
 use std::cmp::Ordering;
 use std::fmt;

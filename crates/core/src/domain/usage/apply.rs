@@ -15,18 +15,18 @@ use crate::domain::slave::{Epochs, Level, PoolBytes, REPORT_ID_MEMORY_MS, Range,
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
-/// The effects of a counted report outside the slave itself.
+/// The effects of a counted report on state other than the slave's own entry.
 #[derive(Default)]
 struct SlaveChange {
-    /// Pools that the slave used on an earlier day, and that it is no longer listed under.
+    /// Pools that the slave used on an earlier day. The slave must be removed from their indexes.
     left_pools: Vec<Option<PoolUid>>,
-    /// True if these are the slave's first bytes in this pool today.
+    /// True if this is the slave's first usage in this pool today.
     is_new_in_pool: bool,
     /// The id of the slave's placement history before the report, or `None` for a new slave.
     placement: Option<u64>,
     /// True if the slave changed pools or was placed in a pool for the first time.
     changed_pool: bool,
-    /// True if these are the slave's first bytes today.
+    /// True if this is the slave's first usage today.
     is_first_today: bool,
 }
 
@@ -120,8 +120,8 @@ impl Slave {
         if open || change.placement.is_none() {
             change.changed_pool |= self.pool != counted.pool;
             self.pool = counted.pool;
-            // Most slaves request no pool, and comparing empty strings is slow on some CPUs, because their pointers
-            // dangle.
+            // Most slaves do not request a pool. Skip the comparison in that case, because comparing empty strings is
+            // slow on some CPUs: their pointers are dangling.
             let is_none = requested.is_empty() && self.requested_pool.is_empty();
             if !is_none && *self.requested_pool != **requested {
                 self.requested_pool = requested.text().into();
@@ -153,8 +153,8 @@ impl Slave {
 /// If a slave is known only by a UUID and its report names exactly one host, uses that host as the slave's label.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // A squashed report has lost its hosts at this point, but the record that a replay reads may still have them. Skip
-    // such reports, so that a replay gives the same result.
+    // If the report was squashed, its hosts are already gone here, but may still be present in the record during a
+    // replay. Skip such reports, so that a replay gives the same result.
     let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
     let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
         return;

@@ -20,8 +20,8 @@ use crate::domain::time::Moment;
 
 /// The format number of an intent or a record whose header is followed by a report batch.
 pub const BATCH_FORMAT: u8 = 2;
-/// The format number of a record that repeats the intent's batch unchanged, because all its reports have the same
-/// result.
+/// The format number of a record that stores the intent's batch unchanged. It is used when all reports in the batch
+/// have the same result.
 pub const UNIFORM_FORMAT: u8 = 3;
 
 /// Flags for the optional parts of a report. The slave and the rows are always present.
@@ -90,7 +90,7 @@ impl<'a> ReportRef<'a> {
         }
     }
 
-    /// Reads the next report into this one. Returns its flags.
+    /// Decodes the next report into `self`, and returns its flags.
     fn read(&mut self, from: &mut Reader<'a>) -> Option<u8> {
         let flags = from.byte()?;
         self.slave = from.text()?;
@@ -164,7 +164,7 @@ struct EncodedReports {
 }
 
 impl EncodedReports {
-    /// Appends the count and the reports, which follow a header.
+    /// Appends the count and the reports to `to`, which already contains the header.
     fn put(&self, to: &mut Vec<u8>) {
         Writer::new(to, 0).number(self.count as u64);
         to.extend_from_slice(&self.bytes);
@@ -216,7 +216,7 @@ impl<'a> BatchWriter<'a, '_> {
 }
 
 impl ReportBatch {
-    /// Returns a writer, reserving memory for about this many reports.
+    /// Returns a writer, and reserves memory for approximately `reports` reports.
     pub fn write<'a>(&mut self, reports: usize) -> BatchWriter<'a, '_> {
         self.0.bytes.reserve(reports * REPORT_BYTES);
         BatchWriter { reports: &mut self.0.count, to: Writer::new(&mut self.0.bytes, reports * NAMES_PER_REPORT) }
@@ -232,7 +232,7 @@ impl ReportBatch {
         self.len() == 0
     }
 
-    /// Returns the slave of the report, if there is exactly one report.
+    /// Returns the reporting slave if the batch contains exactly one report.
     pub(in crate::domain) fn only_slave(&self) -> Option<&str> {
         let mut from = Reader::new(&self.0.bytes);
         (self.len() == 1 && from.byte().is_some()).then(|| from.text())?
@@ -247,7 +247,7 @@ impl ReportBatch {
         self.0.read(|counted, from| counted.report.read(from).map(|_flags| ())).expect(DECODABLE)
     }
 
-    /// Appends everything after an intent's header.
+    /// Appends the part of an encoded intent that follows the header.
     pub(in crate::domain) fn put(&self, to: &mut Vec<u8>) {
         self.0.put(to);
     }
@@ -289,7 +289,7 @@ impl<'de> Deserialize<'de> for ReportBatch {
     }
 }
 
-/// The result of a batch whose reports were all counted unchanged, on the current day and in this pool.
+/// The shared result of a batch whose reports were all counted unchanged, on the current day and in the same pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Uniform {
     pool: Option<PoolUid>,
@@ -336,7 +336,8 @@ impl Uniform {
 /// The reports of an intent and their results, encoded as in the journal.
 #[derive(Clone, Default)]
 pub struct CountedBatch {
-    /// The intent's own reports if the result is uniform. Otherwise each report is followed by its result.
+    /// The encoded reports. If the result is uniform, they are copied unchanged from the intent. Otherwise, each report
+    /// is followed by its result.
     written: EncodedReports,
     uniform: Option<Uniform>,
     /// The slaves' slots, if known.
@@ -375,7 +376,7 @@ impl CountedBatch {
         if self.uniform.is_some() { UNIFORM_FORMAT } else { BATCH_FORMAT }
     }
 
-    /// Appends everything after a record's header.
+    /// Appends the part of an encoded record that follows the header.
     pub(in crate::domain) fn put(&self, to: &mut Vec<u8>) {
         self.uniform.iter().for_each(|uniform| uniform.put(to));
         self.written.put(to);

@@ -66,7 +66,7 @@ pub fn totals(state: &State) -> DayTotals {
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     let mut at_end = state.clone();
     if state.rules.covers_last_day() && calendar.today > state.calendar.today {
-        // During an outage, more licenses may have started than one batch can record.
+        // Recompute the quotas, because more licenses may have started during an outage than one batch can record.
         at_end.now = state.calendar.ends;
         stack::refresh_quotas(&mut at_end);
     }

@@ -46,8 +46,8 @@ use super::slave::{
 use super::state::State;
 use super::time::{Day, Moment};
 
-/// Counts the reports of one intent. The state changes only after the last report, so this tracks what the earlier ones
-/// counted.
+/// Counts the reports of one intent. The state is not updated until all of them have been processed, so this struct
+/// tracks what has been counted so far.
 struct BatchCounter<'s, 'a> {
     state: &'s State,
     /// The pool for slaves that are not listed in any pool and do not request one. This applies to nearly all slaves.
@@ -84,7 +84,7 @@ impl<'a> CountingPool<'a> {
     }
 }
 
-/// Removes host and source from reports that have more distinct rows than the threshold. This operation is idempotent.
+/// Removes the host and source from reports that have more distinct rows than the threshold. This is idempotent.
 pub fn squash(reports: &mut [CountedReport<'_>], threshold: u32) {
     reports.iter_mut().for_each(|counted| shape::squash(&mut counted.report.rows, threshold));
 }
@@ -114,7 +114,7 @@ pub(super) fn count_reports<'a>(
     Ok(events(&counted, closed).into())
 }
 
-/// Returns an event for each report, each followed by events for any gaps and epochs that the report caused to close.
+/// Returns one event per report. Each is followed by events for any gaps and epochs that were closed as a result.
 fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Event> {
     let mut closed = closed.into_iter().peekable();
     let mut events = Vec::with_capacity(counted.len());
@@ -220,8 +220,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         self.state.rules.normalizes_guids() && is_same(one, other)
     }
 
-    /// Returns the total bytes for a day, including those counted so far in this intent. This total includes every
-    /// other sum, so it is the only one that needs an overflow check.
+    /// Returns the total bytes for a day, including those counted so far in this intent. No other sum can exceed this
+    /// total, so it is the only one that needs an overflow check.
     fn bytes_on(&self, day: Day) -> u64 {
         let stored = || {
             let today = day == self.state.calendar.today;
@@ -244,8 +244,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
                 if known.is_latest(&report.epoch) && sequence <= *highest =>
             {
                 let stored = sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence);
-                // A sequence number above the highest one in the state was counted earlier in this intent. A lower
-                // number may fill an old gap.
+                // If the sequence number is above the highest one in the state, it was counted earlier in this intent.
+                // A lower number may still fill an old gap.
                 let since = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
                 if since { SequenceStatus::Counted } else { stored }
             }
@@ -356,7 +356,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     }
 }
 
-/// Closes gaps and epochs until their numbers are within the limits.
+/// Closes gaps and epochs until neither exceeds its limit.
 fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
     let slave = SlaveId::from(report.slave);
     let mut events = Vec::new();
@@ -381,7 +381,7 @@ pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
 }
 
-/// Returns the gauges of slaves that are not silent, summed by name.
+/// Returns the sum of each gauge across all slaves that have reported recently.
 #[must_use]
 pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     let mut sums = BTreeMap::new();
@@ -407,7 +407,7 @@ fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = 
     slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
 }
 
-/// Returns true if a slave has not reported for longer than the settings allow.
+/// Returns true if the time since the slave's last report exceeds the configured limit.
 #[must_use]
 pub fn is_silent(state: &State, slave: &Slave) -> bool {
     // If the last report appears to be in the future, it was received before cluster time was corrected.

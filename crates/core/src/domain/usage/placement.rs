@@ -13,8 +13,8 @@ use crate::domain::time::{Day, WrongDays};
 /// The current and past pools of all slaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placements {
-    /// The slaves that used each pool on their most recent day of usage, where `None` means no pool. Entries from
-    /// earlier days may remain.
+    /// For each pool, the slaves that used it on the last day they reported usage. `None` stands for usage outside any
+    /// pool. The set may still contain entries from earlier days.
     pub pool_users: Set<(Option<PoolUid>, SlaveKey)>,
     /// Slaves whose last report was not counted in any pool.
     pub orphans: Set<SlaveId>,
@@ -64,7 +64,7 @@ pub fn pool_for_all(state: &State) -> Option<&Pool> {
 }
 
 impl Placement {
-    /// Returns the pool at the end of a day, or `None` if the history begins later.
+    /// Returns the slave's pool at the end of `day`, or `None` if the history begins later.
     #[must_use]
     pub fn on(&self, day: Day) -> Option<Option<PoolUid>> {
         self.steps.iter().rev().find(|(from, _)| *from <= day).map(|(_, pool)| *pool)
@@ -173,7 +173,7 @@ impl Histories {
     }
 }
 
-/// Returns the pool that a slave was in at the end of a closed day, if it was known then.
+/// Returns the pool that a slave was in at the end of a closed day, or `None` if the slave was not known yet.
 #[must_use]
 pub fn pool_on(state: &State, slave: &str, day: Day) -> Option<Option<PoolUid>> {
     let slave = state.slaves.get(slave)?;

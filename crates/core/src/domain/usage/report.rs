@@ -80,9 +80,9 @@ pub struct ReportRef<'a> {
     pub report_id: CodedText<'a>,
     /// The pool that the slave requests.
     pub pool: CodedText<'a>,
-    /// Time at which the bytes were indexed. `None` in the result of a report.
+    /// The time at which the data was indexed. `None` when this is part of a report's result.
     pub time: Option<Moment>,
-    /// The indexed data. Empty in the result of a report that was not counted.
+    /// The volume of indexed data. Empty in the result of a report that was not counted.
     pub rows: RowRefs<'a>,
     /// Gauges by name.
     pub levels: Vec<(CodedText<'a>, u64)>,

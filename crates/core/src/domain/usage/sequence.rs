@@ -35,8 +35,8 @@ pub(in crate::domain) fn epoch_hash(epoch: &str) -> u64 {
 }
 
 impl Epoch {
-    /// Returns true if the epoch has this name. Most slaves do not name their epochs, so empty strings skip the
-    /// comparison.
+    /// Returns true if the epoch has this name. Most slaves do not name their epochs, so the comparison is skipped for
+    /// empty names.
     pub(in crate::domain) fn is(&self, name: &str) -> bool {
         self.name.len() == name.len() && (name.is_empty() || *self.name == *name)
     }

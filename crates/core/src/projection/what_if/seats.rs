@@ -1,7 +1,7 @@
-//! Finds the granted seats that would have been refused with fewer seats or workers.
+//! Finds the past checkouts that would have been refused if fewer seats or workers had been licensed.
 //!
-//! Sessions begin and end as they really did. A session that would have been refused holds no seat, and is assumed not
-//! to retry.
+//! The simulation uses each session's actual start and end times. A client that would have been refused holds no seat,
+//! and is assumed not to retry.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! The license data that goes into the proof of a seat.
+//! The license data that is included in a seat proof.
 
 use super::held_by_others;
 use super::holds::Amount;

@@ -1,9 +1,9 @@
 //! The assignment of licenses to the sessions of a vendor's program, since rules version 8.
 //!
-//! A proof cannot be recalled, and a verifier sees only one proof at a time. For each session, the cluster therefore
+//! A proof cannot be revoked, and a verifier sees only one proof at a time. For each session, the cluster therefore
 //! sets aside a seat and workers from specific licenses (*holds*) for as long as any of the session's proofs may be
 //! valid. A proof lists only those licenses. The holds on a license never exceed what it grants, so the valid proofs
-//! never add up to more seats, workers, features or releases than were signed.
+//! never add up to more seats, workers, features or releases than the vendor has licensed.
 //!
 //! These assignments (*covers*) are derived from seat and license events, and have no events of their own.
 
