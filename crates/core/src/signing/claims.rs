@@ -50,7 +50,7 @@ fn not_toml(text: &str, error: &toml::de::Error) -> LicenseError {
 }
 
 /// Word processors often replace straight quotes with typographic ones.
-const QUOTING_HINT: &str = "put strings and amounts in straight quotes, as in \"10TB\"";
+const QUOTING_HINT: &str = "enclose strings and sizes in straight quotes, as in \"10TB\"";
 
 /// Normalizes claims: drops nulls, which mean the same as an absent claim, and trims strings.
 fn tidied(map: Map<String, Value>) -> Map<String, Value> {
@@ -167,7 +167,7 @@ impl Fields {
         let mut names = Set::new();
         for item in items {
             let Value::String(text) = item else {
-                return Err(bad(field, format!("expected a list of strings, but it contains {}", kind(&item))));
+                return Err(bad(field, format!("expected a list of strings, found {} in the list", kind(&item))));
             };
             let name = line(field, text, MAX_LINE_CHARS)?;
             if names.insert(name.clone()).is_some() {
@@ -259,7 +259,7 @@ impl Fields {
         };
         let table = |item| match item {
             Value::Object(map) => Ok(map),
-            other => Err(bad(field, format!("expected a list of tables, but it contains {}", kind(&other)))),
+            other => Err(bad(field, format!("expected a list of tables, found {} in the list", kind(&other)))),
         };
         items.into_iter().map(table).collect()
     }

@@ -134,7 +134,7 @@ impl Envelope {
     /// Verifies the signature over the canonical form of the fields with `key`.
     pub(super) fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         if key.algorithm != Algorithm::Rsa2048 {
-            return Err(unreadable(format!("key {} is not an RSA key, which this format requires", key.id())));
+            return Err(unreadable(format!("key {} is an Ed25519 key, but this format requires RSA", key.id())));
         }
         let named = self.spec.version < FINGERPRINT_VERSION || self.fingerprint == sha256(&[&key.bytes]);
         let known = self.spec.version >= OLDEST_VERSION && named;

@@ -74,7 +74,7 @@ impl Claims {
         };
         fields.finish()?;
         if expires <= created {
-            return Err(bad("expires", format!("{} is not after createdAt, {}", rfc3339(expires), rfc3339(created))));
+            return Err(bad("expires", format!("{} is not after createdAt ({})", rfc3339(expires), rfc3339(created))));
         }
         Ok(Claims { uuid, created, expires, grant })
     }

@@ -98,7 +98,7 @@ impl SigningKey {
                 );
                 return Err(KeyError::Unreadable(why));
             }
-            None => return Err(unreadable("not a private key in PKCS#8 PEM")),
+            None => return Err(unreadable("not a private key in PKCS#8 PEM format")),
         };
         if let Ok(pair) = Ed25519KeyPair::from_pkcs8(&der) {
             return Ok(SigningKey::Ed25519(Box::new(pair)));
@@ -188,7 +188,7 @@ impl PublicKey {
                 return Err(KeyError::Unreadable(format!("PEM block `{label}` is not a public key (`PUBLIC KEY`)")));
             }
             None => {
-                STANDARD.decode(text.trim()).map_err(|_unspecified| unreadable("not a public key in PEM or base64"))?
+                STANDARD.decode(text.trim()).map_err(|_unspecified| unreadable("not a PEM or base64 public key"))?
             }
         };
         if let Some(key) = der.strip_prefix(&ED25519_SPKI).filter(|key| key.len() == 32) {

@@ -104,11 +104,11 @@ impl LicenseError {
             LicenseError::OtherSite { .. } => "send the issuer the output of `quartermaster cluster site`",
             LicenseError::Vendor(Format::Redis) => {
                 "keep the license on its server and monitor that server as a source (docs/sources.md), or restate its \
-                 terms in a license of your own: quartermaster license sign --format redis"
+                 terms in a license that you sign: quartermaster license sign --format redis"
             }
             LicenseError::Vendor(_) => {
                 "keep the license on its server and monitor that server as a source (docs/sources.md), or sign its \
-                 terms with a key of your own: quartermaster license sign --format splunk|elastic --key KEY \
+                 terms with your own key: quartermaster license sign --format splunk|elastic --key KEY \
                  --claims FILE"
             }
         }

@@ -196,7 +196,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     let ClaimsFile(mut map) = file;
     if map.contains_key("issue") {
         if !map.contains_key("id") {
-            return Err(bad("id", "required with `issue`: all issues of a license must share one UUID").into());
+            return Err(bad("id", "required with `issue`: all revisions of a license must share one UUID").into());
         }
         // A numbered issue cannot be installed before its start, so allow for a cluster whose clock is slightly behind.
         if !map.contains_key("issued") {
@@ -278,7 +278,7 @@ impl Claims {
         if expires <= starts {
             return Err(bad(
                 "expires",
-                format!("{} is not after the start of the license, {}", rfc3339(expires), rfc3339(starts)),
+                format!("{} is not after the start of the license ({})", rfc3339(expires), rfc3339(starts)),
             ));
         }
         Ok(Claims {

@@ -108,7 +108,7 @@ impl Claims {
         fields.finish()?;
         if claims.expiry <= claims.issued {
             let (expiry, issued) = (rfc3339(claims.expiry), rfc3339(claims.issued));
-            return Err(bad("expiry", format!("{expiry} is not after issued, {issued}")));
+            return Err(bad("expiry", format!("{expiry} is not after the issue date ({issued})")));
         }
         if claims.grant.count == 0 || claims.users == Some(0) {
             return Err(bad("count", "`count` and `concurrentUserLimit` must be at least 1"));

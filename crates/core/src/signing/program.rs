@@ -50,7 +50,7 @@ fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
     let ms = if is_zero { Ok(0) } else { duration::parse(&text).map(duration::millis) };
     match ms.map_err(|error| bad(claim, error.to_string()))? {
         ms if ms <= MAX_SPAN_MS && ms.is_multiple_of(1_000) => Ok(ms),
-        _ => Err(bad(claim, "expected a whole number of seconds, and at most 366 days")),
+        _ => Err(bad(claim, "expected a whole number of seconds, up to 366 days")),
     }
 }
 

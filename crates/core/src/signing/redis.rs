@@ -183,7 +183,7 @@ impl Claims {
         }
         if claims.expiration <= claims.activation {
             let (ends, begins) = (rfc3339(claims.expiration), rfc3339(claims.activation));
-            return Err(bad("expiration_date", format!("{ends} is not after the activation date, {begins}")));
+            return Err(bad("expiration_date", format!("{ends} is not after the activation date ({begins})")));
         }
         Ok(claims)
     }

@@ -89,7 +89,7 @@ impl Envelope {
         check_element(signature, "signature", &["key"])?;
         check_element(payload, "payload", &[])?;
         let key = signature.attribute("key").filter(|key| key.chars().count() <= MAX_NAME_CHARS);
-        let key = key.ok_or_else(|| unreadable("<signature> has no valid attribute `key`"))?;
+        let key = key.ok_or_else(|| unreadable("<signature> has no valid `key` attribute"))?;
         let signature = content(signature)?.trim();
         // A form that does not encode plus signs turns them into spaces.
         let decoded = STANDARD.decode(signature).or_else(|error| {
@@ -241,7 +241,7 @@ impl Claims {
             return Err(bad("quota", format!("{quota_bytes} bytes per day exceeds the maximum of {MAX_QUOTA_BYTES}")));
         }
         if expires <= created {
-            let why = format!("{} is not after the creation time, {}", rfc3339(expires), rfc3339(created));
+            let why = format!("{} is not after the creation time ({})", rfc3339(expires), rfc3339(created));
             return Err(bad("expiration_time", why));
         }
         let stack = stack.map_or_else(|| stack_of(&kind, &sourcetypes), |stack| stack.to_lowercase().into());

@@ -169,7 +169,7 @@ pub(super) fn mistake(text: &str) -> Option<LicenseError> {
     let why = if count > 1 {
         format!("found {count} licenses; provide one at a time")
     } else if armored == 1 && !ends {
-        "the text is truncated: its last line is missing".to_owned()
+        "the text is truncated: the last line is missing".to_owned()
     } else if text.contains("PRIVATE KEY-----") {
         "this is a private key, not a license; keep it offline".to_owned()
     } else if text.contains("-----BEGIN PUBLIC KEY") {
