@@ -1,7 +1,7 @@
 //! Extension of leases after an outage. Leases must not expire during an outage, because clients cannot renew them.
 //!
 //! The leader marks its first batch after an outage. Every seat and queue entry that was active when the outage began
-//! then gets a full lease. If another outage occurs before the client renews that lease, the lease is extended only by
+//! then gets a full lease. If another outage occurs before the client renews that lease, the lease resumes with only
 //! the time that it had left. Otherwise, a cluster that restarts often would never release the seats of dead clients.
 //! Borrowed seats are not extended.
 //!
