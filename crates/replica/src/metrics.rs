@@ -190,7 +190,7 @@ const SHARDS: [&str; 2] = ["cluster", "shard_type"];
 /// All metrics except `process_*`, which the metrics-process crate defines.
 pub const ALL: &[Metric] = &[
     scraped(BUILD_INFO, "Build information; always 1.", &["version", "revision", "rustc", "openraft", "rocksdb"]),
-    scraped(NODE_INFO, "The identity of this node; always 1.", &["node", "name", "cluster_id"]),
+    scraped(NODE_INFO, "Information about this node; always 1.", &["node", "name", "cluster_id"]),
     scraped(
         LICENSE_INFO,
         "Information about an installed license; always 1.",
@@ -222,20 +222,20 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         RUNS_OUT,
-        "Predicted time at which a quota, the free seats or the allowed warnings will run out.",
+        "Predicted time at which a quota, free seats or allowed warnings will run out.",
         &["kind", "name"],
     ),
-    scraped(SOURCE_UP, "Whether the last attempt to read a source was recent and successful.", &["source", "kind"]),
+    scraped(SOURCE_UP, "Whether the last read of a source succeeded and is recent.", &["source", "kind"]),
     scraped(SOURCE_READ, "Time of the last complete read of a source; absent if there was none.", &["source"]),
     scraped(
         SOURCE_USED,
-        "The value of a source's meter; absent after ten minutes without a reading.",
+        "Current value of a source's meter; absent after ten minutes without a reading.",
         &["source", "meter", "unit"],
     ),
-    scraped(SOURCE_LIMIT, "The limit of a source's meter.", &["source", "meter", "unit"]),
+    scraped(SOURCE_LIMIT, "Limit of a source's meter.", &["source", "meter", "unit"]),
     scraped(
         SOURCE_EXPIRY,
-        "Expiry time of a source's license, if the expiry lowers a limit.",
+        "Expiry time of a source's license; present only if a limit drops when the license expires.",
         &["source", "license", "label"],
     ),
     scraped(STACK_QUOTA, "Total daily quota of a stack's licenses.", &["stack"]),
@@ -248,10 +248,7 @@ pub const ALL: &[Metric] = &[
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
-    Metric {
-        kind: Counter,
-        ..scraped(USAGE_BYTES, "Bytes in the usage reports handled by this node.", &["stack", "pool"])
-    },
+    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes of usage reported through this node.", &["stack", "pool"]) },
     scraped(SEATS_LIMIT, "Number of licensed seats.", &["product"]),
     scraped(SEATS_IN_USE, "Number of seats in use.", &["product"]),
     scraped(SEATS_KEPT, "Number of free seats that are set aside for a specific client.", &["product"]),
@@ -278,8 +275,8 @@ pub const ALL: &[Metric] = &[
     scraped(RAFT_STATE, "Raft role of this node; 1 for the current state.", &["state"]),
     scraped(RAFT_TERM, "Current Raft term.", &[]),
     scraped(RAFT_VOTERS, "Number of voting members.", &[]),
-    scraped(RAFT_LEARNERS, "Number of members that do not vote yet.", &[]),
-    scraped(JOURNAL_SEQ, "The last journal record that this node has applied.", &[]),
+    scraped(RAFT_LEARNERS, "Number of learners (non-voting members).", &[]),
+    scraped(JOURNAL_SEQ, "Position of the last journal record applied by this node.", &[]),
     recorded(RAFT_LEADER_CHANGES, Counter, "Leader changes seen by this node."),
     recorded(RAFT_LAST_LOG_INDEX, Gauge, "Index of the last entry in this node's log."),
     recorded(RAFT_COMMITTED_INDEX, Gauge, "Index of the last entry that this node knows to be committed."),
@@ -301,7 +298,7 @@ pub const ALL: &[Metric] = &[
     recorded(APPLY_BATCH, Histogram, "Number of records produced by one batch of committed entries."),
     recorded(STATE_DIFFERS, Gauge, "Whether this node's state differs from another node's at the same record."),
     recorded(CLUSTER_TIME_AHEAD, Gauge, "Cluster time minus this node's wall clock."),
-    recorded(CLOCK_SKEW, Gauge, "The largest difference between another node's wall clock and this one's."),
+    recorded(CLOCK_SKEW, Gauge, "Largest wall clock difference between this node and any other."),
     scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),
     recorded(LOG_FSYNC, Histogram, "Time taken by one sync of the log."),
     recorded(LOG_FSYNC_PENDING, Gauge, "Elapsed time of the log sync in progress."),
@@ -316,7 +313,7 @@ pub const ALL: &[Metric] = &[
     recorded(DATA_DIR_FREE, Gauge, "Free space on the data directory's file system."),
     recorded(DATA_DIR_TOTAL, Gauge, "Size of the data directory's file system in bytes."),
     recorded(SNAPSHOT_LAST_SUCCESS, Gauge, "Time at which the last checkpoint was written."),
-    scraped(BACKUP_LAST_SUCCESS, "Completion time of the last verified backup; 0 if there was none.", &[]),
+    scraped(BACKUP_LAST_SUCCESS, "Completion time of the last verified backup; 0 if there is none.", &[]),
     scraped(BACKUP_INTERVAL, "Interval between scheduled backups; 0 if none are scheduled.", &[]),
     recorded(HTTP_REQUESTS, Counter, "HTTP requests handled.").labelled(&["dialect", "route", "method", "code"], &[]),
     recorded(
@@ -357,11 +354,7 @@ pub const ALL: &[Metric] = &[
         ],
     ),
     recorded(RATE_LIMITED, Counter, "Requests rejected by a rate limit.").labelled(&["dialect"], &[&["native"]]),
-    scraped(
-        CLUSTER_SHARDS_LIMIT,
-        "Shards allowed by the active license, under the name that older dashboards use.",
-        &SHARDS,
-    ),
+    scraped(CLUSTER_SHARDS_LIMIT, "Shards allowed by the active license; an alias for older dashboards.", &SHARDS),
     scraped(LICENSE_SHARDS_LIMIT, "Shards allowed by the active license.", &SHARDS),
     scraped(BDB_SHARDS_USED, "Shards in use across all databases.", &["bdb", "cluster", "shard_type"]),
     scraped(
@@ -370,7 +363,7 @@ pub const ALL: &[Metric] = &[
         &["cluster"],
     ),
     scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
-    scraped(TOKEN_EXPIRY, "Expiry time of a long-lived API token in use, if it is within 30 days.", &["token"]),
+    scraped(TOKEN_EXPIRY, "Expiry time of an in-use, long-lived API token that expires within 30 days.", &["token"]),
     recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
 ];
 

@@ -18,9 +18,9 @@ use crate::{ignore, metrics};
 
 /// Maximum number of queued requests to the flusher. A small queue is enough, because only a few tasks send them.
 const MAX_QUEUED_ORDERS: usize = 64;
-/// Number of distinct checkpoint offsets. This is the largest common cluster size, so each node gets its own.
+/// Number of distinct checkpoint offsets. Five is the largest common cluster size, so each node gets its own offset.
 const PHASES: u64 = 5;
-/// Maximum checkpoint size for which extra checkpoints are written. Extra checkpoints speed up as-of queries.
+/// Extra checkpoints, which speed up as-of queries, are only written while a checkpoint is at most this large.
 const MAX_SMALL_STATE_BYTES: u64 = 32 << 20;
 /// Minimum log growth between extra checkpoints.
 const MIN_EXTRA_BYTES: u64 = 16 << 20;
@@ -41,7 +41,7 @@ pub struct FlushPolicy {
     /// size is used instead. Both the replay time after a restart and the cost of checkpoints are thus proportional to
     /// the size of the state.
     pub checkpoint_bytes: u64,
-    /// The time after which a checkpoint is due if anything was applied.
+    /// The maximum interval between checkpoints, provided that any entries were applied.
     pub checkpoint: Duration,
     /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is
     /// purged when it reaches twice this size.
@@ -183,7 +183,7 @@ struct Extra {
     log_bytes: u64,
     /// The time of that checkpoint.
     at: Instant,
-    /// The position of the last day-closing record at that time.
+    /// The position of the latest day-closing record as of that checkpoint.
     day_closed: Option<u64>,
     /// The size of that checkpoint, once it is known.
     bytes: Option<u64>,
@@ -263,7 +263,7 @@ impl Worker {
         }
         let grown = self.counted() - self.bytes_at_checkpoint;
         let since = self.last.elapsed();
-        // Avoid reading the last checkpoint's size if no checkpoint is due even when that size is zero.
+        // If no checkpoint is due even with a size of zero, there is no need to read the actual size.
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
@@ -317,7 +317,7 @@ impl Worker {
                 return;
             }
             let seq = frozen.state.heads.seq;
-            // The checkpoint must not become valid until all rows up to it are in the database.
+            // The checkpoint must not become valid until all the rows that it covers are in the database.
             let done = shared.journal.write_tail().and_then(|position| {
                 shared.journal.with_db(|db| {
                     let mut writer = db.begin_checkpoint(seq)?;

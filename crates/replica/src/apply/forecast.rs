@@ -17,13 +17,14 @@ pub(super) struct Growth {
     pub audit: u64,
     pub usage_per_day: u64,
     pub audit_per_day: u64,
-    /// The hours until the current day closes.
+    /// Number of hours until the current day closes.
     pub open_hours: u32,
 }
 
 impl Growth {
-    /// Returns the hours until the journal has grown by more than `room` when retaining at most `days` days and `bytes`
-    /// bytes, or `None` if it never does. A negative `room` means that it must shrink by that much immediately.
+    /// Returns the number of hours until the journal grows by more than `room`, or `None` if it never does. At most
+    /// `days` days and `bytes` bytes are retained. A negative `room` means that the journal is already too large by
+    /// that much.
     pub(super) fn hours_until_full(&self, room: i128, days: u32, bytes: u64) -> Option<u32> {
         let mut closed = self.closed.clone();
         let mut open = self.open;

@@ -23,7 +23,7 @@ pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
 pub(crate) const MAX_TAIL_BYTES: usize = 512 << 20;
 /// Key of the metadata row that holds the [`Position`] of the database's end.
 pub(crate) const POSITION_KEY: &str = "position";
-/// The format of that row.
+/// Format version of the position row.
 const POSITION_FORMAT: u8 = 1;
 /// The size of the digest, which precedes the record in a row.
 const DIGEST_BYTES: usize = 32;
@@ -63,7 +63,7 @@ impl Position {
 /// An error while reading the journal.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// The database reports an error.
+    /// A database error.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// A row is malformed.
@@ -148,7 +148,7 @@ impl Tail {
     }
 }
 
-/// All records that this node has.
+/// All records on this node, both in the database and in memory.
 pub(crate) struct Journal {
     db: RwLock<Option<StateDb>>,
     tail: Mutex<Tail>,
@@ -190,7 +190,7 @@ impl Journal {
         self.last_seq.send_if_modified(|last| std::mem::replace(last, seq) != seq);
     }
 
-    /// Moves the tail into the database and returns the database's new end. It is durable after the next flush.
+    /// Moves the tail into the database and returns the new end position. The rows are durable after the next flush.
     ///
     /// # Errors
     /// Fails on an I/O error or if the journal is closed. The tail then stays in memory.
@@ -216,7 +216,7 @@ impl Journal {
         self.tail().bytes
     }
 
-    /// Returns the journal's end.
+    /// Returns the journal's end position.
     #[must_use]
     pub(crate) fn position(&self) -> Position {
         self.tail().position.clone()
@@ -255,7 +255,7 @@ impl Journal {
         Ok(page)
     }
 
-    /// Returns the next audit records after a position, and the journal's end. An empty page means there are no more.
+    /// Returns a page of audit records after `after` (empty if none remain), and the journal's end position.
     ///
     /// # Errors
     /// Fails if the database cannot be read.

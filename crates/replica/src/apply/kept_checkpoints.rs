@@ -2,8 +2,8 @@
 //! for as long as the records after them are retained:
 //!
 //! - the first checkpoint of each license day, because history starts there once the earlier days are dropped;
-//! - one for each stretch of the journal that is as large as a checkpoint. These take no more space than the journal,
-//!   and replaying a stretch takes about as long as loading a checkpoint.
+//! - one for each range of the journal that is as large as a checkpoint. These take no more space than the journal,
+//!   and replaying such a range takes about as long as loading a checkpoint.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;
@@ -13,7 +13,7 @@ use crate::store::{StateDb, StoreError};
 
 /// Number of recent checkpoints that are always kept.
 const FOR_RESTART: usize = 2;
-/// Minimum size on disk of a stretch that gets its own checkpoint (about 50,000 reports).
+/// Minimum on-disk size of a journal range that gets its own checkpoint (about 50,000 reports).
 const MIN_STRETCH_BYTES: u64 = 2 << 20;
 /// Maximum number of checkpoints in addition to the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
 const MAX_CHECKPOINTS: usize = 2_000;
@@ -43,13 +43,14 @@ pub(super) fn bytes(db: &StateDb) -> Result<u64, StoreError> {
     Ok(older(db)?.iter().map(|kept| kept.bytes).sum())
 }
 
-/// Lists the checkpoints that a restart does not need, oldest first. Another thread may remove some concurrently.
+/// Lists the checkpoints that are not needed for a restart, oldest first. Another thread may delete some of them
+/// concurrently.
 pub(super) fn older(db: &StateDb) -> Result<Vec<Kept>, StoreError> {
     let older = db.checkpoints()?.into_iter().skip(FOR_RESTART).rev();
     Ok(older.filter_map(|found| Some(Kept { seq: found.seq(), bytes: found.bytes().ok()? })).collect())
 }
 
-/// Returns the checkpoints to delete. Only the last stretch is measured; the others were checked when they were added.
+/// Returns the checkpoints to delete. Only the newest journal range is measured; older ones were checked earlier.
 fn surplus(mut kept: Vec<Kept>, days: &[(Day, u64)], budget: u64, stretch: impl Fn(u64, u64) -> u64) -> Vec<u64> {
     let day = |seq: u64| days.partition_point(|(_, closed)| *closed <= seq);
     let before = |kept: &[Kept], at: usize| at.checked_sub(1).map_or(0, |before| kept[before].seq);

@@ -13,7 +13,7 @@ use crate::node::shared::Shared;
 use crate::store::{Damage, Scrubbed, StateDb, StoreError};
 use crate::types::{Room, ShortPast};
 
-/// Bytes scrubbed after each flush. At this rate, 64 GB take six hours.
+/// Bytes scrubbed after each flush. At this rate, scrubbing 64 GB takes six hours.
 const SCRUB_BYTES: u64 = 16 << 20;
 /// Bytes scrubbed for one API request.
 const REQUEST_BYTES: u64 = 32 << 20;
@@ -29,7 +29,7 @@ pub(crate) struct Findings {
     pub damage: Damage,
     /// Set if fewer days are retained than configured.
     pub short_past: Option<ShortPast>,
-    /// The state of the disk's free space.
+    /// The status of free disk space.
     pub room: Room,
 }
 
@@ -63,7 +63,7 @@ impl Maintenance {
     }
 }
 
-/// Runs maintenance until the task is aborted. The first scrub starts when the node does.
+/// Runs maintenance until the task is aborted. The first scrub begins at startup.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut flushed = shared.flusher.flushed.subscribe();
     let mut next = Some(0);
@@ -73,7 +73,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             next = next.or(Some(0));
         }
         let round = async {
-            // Scrub first, so that it makes progress even if merging fails.
+            // Scrub before merging, so that the scrub makes progress even if merging fails.
             if let Some(from) = next {
                 next = on_db(&shared, move |db| db.scrub(from, SCRUB_BYTES)).await?.next;
                 ended = Instant::now();

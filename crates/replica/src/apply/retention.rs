@@ -13,14 +13,14 @@ use crate::types::ShortPast;
 
 /// Key of the metadata row that holds the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
-/// Key of the metadata row that holds the position of the last drop caused by a full disk. Written only under rules
-/// version 8.
+/// Key of the metadata row that holds the position up to which rows were dropped because the disk was nearly full.
+/// Written only under rules version 8.
 const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
 
 /// The reason for dropping bulk rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// They exceed the retention settings.
+    /// The rows exceed the retention limits.
     Expired,
     /// The disk is nearly full.
     NoRoom,
@@ -66,11 +66,7 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
     let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
     let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
     if is_dropped {
-        tracing::info!(
-            first = dropped + 1,
-            last = upto,
-            "dropped expired bulk records; the chain heads of their days are kept"
-        );
+        tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; each day's chain head is kept");
     }
     Ok(!is_dropped)
 }
@@ -113,14 +109,14 @@ fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
 fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
     let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
     let oldest = today.back(settings.retention_days);
-    // Also count the days, so that a clock set too far ahead cannot expire recent records.
+    // Check the number of days as well as their dates, so that a clock set too far ahead cannot expire recent records.
     let surplus = kept().count().saturating_sub(settings.retention_days as usize);
     let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
     let too_many = kept().map(|(_, end)| *end).min().filter(|_| bytes > settings.retention_bytes);
     too_old.or(too_many)
 }
 
-/// Returns the number of retained closed days if a day within the retention period has been dropped.
+/// Returns the number of closed days still stored, or `None` if no day within the retention period has been dropped.
 fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
     let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
     let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));

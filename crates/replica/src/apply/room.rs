@@ -16,8 +16,8 @@ use crate::node::shared::Shared;
 use crate::store::{Retention, Space, StateDb, StoreError};
 use crate::types::FillsUp;
 
-/// Number of recent closed days that are never dropped early. Older days accept no late reports, so their final totals
-/// are already in audit records.
+/// Number of recent closed days that are never dropped early. Late reports are not accepted for older days, so the
+/// final totals of those days are already in audit records.
 const MIN_KEPT_DAYS: u32 = 4;
 const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
 /// Free space that a node needs for its log, flushes and merges. A small disk reserves an eighth of its size instead.
@@ -35,7 +35,7 @@ const DROP_PAUSE: Duration = Duration::from_secs(3_600);
 const REMINDER: Duration = Duration::from_secs(24 * 3_600);
 const HOUR_MS: u64 = 3_600_000;
 
-/// The values copied from the state, so that the state is not held during disk I/O.
+/// Values copied out of the state, so that no reference to the state is held during disk I/O.
 struct Now {
     time: Moment,
     calendar: Calendar,
@@ -53,7 +53,7 @@ enum Kept {
     OldRules,
     #[error("dropping all but the last four days would not free enough space")]
     NotEnough,
-    #[error("a backup or snapshot in progress still uses the files")]
+    #[error("a backup or snapshot in progress is still using the files")]
     Linked,
     #[error("dropping records did not free enough space last time")]
     NotFreed,
@@ -70,7 +70,7 @@ pub(crate) struct Watch {
     dropped_at: Option<Instant>,
     /// The time of the last forecast warning, and the days left that it reported.
     warned: Option<(Instant, u32)>,
-    /// The last reason that was logged while the disk is nearly full.
+    /// The most recently logged reason for not dropping records while the disk is nearly full.
     kept: Option<Kept>,
 }
 
@@ -135,7 +135,7 @@ impl Watch {
         }
     }
 
-    /// Drops the fewest days that restore the reserve. Returns the reason if it drops none.
+    /// Drops the fewest days needed to restore the reserve. If nothing can be dropped, returns the reason.
     fn make_room(&mut self, shared: &Shared, now: &Now, reserve: u64) -> Result<Option<Kept>, Unreadable> {
         shared.snapshots.release();
         if let Err(why) = self.may_drop(now.rules) {
@@ -213,8 +213,8 @@ fn days_to_drop(free: &[u64], reserve: u64) -> Option<usize> {
     Some(if first == 0 { 0 } else { ample.unwrap_or(free.len() - 1) })
 }
 
-/// Forecasts when the disk will be full. If `reserve` is given, dropping days can keep that much space free, so this
-/// forecasts the first drop instead.
+/// Forecasts when the disk will be full. If `reserve` is given, old days will be dropped to keep that much space free,
+/// so the time of the first drop is forecast instead.
 fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64>) -> Option<FillsUp> {
     let spare = reserve.map(|reserve| i128::from(free) - i128::from(reserve));
     let spare =

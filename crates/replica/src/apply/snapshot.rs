@@ -31,13 +31,13 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Returns a new directory for a snapshot.
+    /// Returns an unused directory path for a snapshot.
     #[must_use]
     pub(crate) fn fresh_dir(&self, root: &Path, what: &str) -> PathBuf {
         root.join(format!("{what}-{}", self.next.fetch_add(1, Ordering::Relaxed)))
     }
 
-    /// Makes this the newest snapshot and removes the previous one.
+    /// Makes `dir` the newest snapshot and removes the previous one.
     fn replace(&self, dir: PathBuf, meta: Meta) -> Arc<(OwnedDir, Meta)> {
         *lock(&self.index) = meta.last_log_id.map(|log| log.index);
         Arc::clone(lock(&self.current).insert(Arc::new((OwnedDir(dir), meta))))
@@ -103,8 +103,8 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
     if !shared.peers.snapshot_errors().is_empty() {
-        // The peer may have rejected the last snapshot because it was damaged or had tables that have since been
-        // merged.
+        // The peer may have rejected the last snapshot because it was damaged, or because it contained tables that have
+        // since been merged.
         shared.maintenance.scrub_soon();
         current = None;
     }

@@ -44,7 +44,7 @@ const ROW_BYTES_AT_A_TIME: usize = 8 << 20;
 /// The ledger and its projections, which always change together.
 #[derive(Clone, Default)]
 pub(crate) struct AppliedState {
-    /// The state and its rules.
+    /// The replicated state and the rules that update it.
     pub ledger: Ledger,
     /// Usage by day and dimension.
     pub usage: UsageHistory,
@@ -53,7 +53,7 @@ pub(crate) struct AppliedState {
 /// An error while loading the state from a database.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unloadable {
-    /// The database reports an error.
+    /// A database error.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The data is damaged, and the node must be replaced.
@@ -71,7 +71,7 @@ pub(crate) enum ReplayError {
 }
 
 impl AppliedState {
-    /// Decides intents and applies their records, as [`Ledger::apply`] does.
+    /// Decides the outcome of each intent and applies the resulting records, like [`Ledger::apply`].
     pub(crate) fn apply(
         &mut self,
         stamp: &Stamp,
@@ -199,7 +199,7 @@ pub(crate) fn from_chunks(
     }
     let state = state.finish().map_err(broken)?;
     if state.heads.seq != seq {
-        return Err(damaged("contains the state of a different record"));
+        return Err(damaged("contains the state as of a different record"));
     }
     if scope == Scope::WithoutUsage {
         return Ok(AppliedState { ledger: Ledger { state }, usage: UsageHistory::default() });

@@ -20,7 +20,7 @@ pub(crate) struct StateDigests {
 #[derive(Default)]
 struct Known {
     digests: BTreeMap<u64, Hash>,
-    /// The nodes whose newest digest differed.
+    /// The nodes whose digest did not match in the latest comparison.
     differing: BTreeSet<u64>,
 }
 
@@ -51,7 +51,7 @@ impl StateDigests {
         self.lock().digests.iter().map(|(&seq, &digest)| (seq, digest)).collect()
     }
 
-    /// Compares the newest digest that both nodes have.
+    /// Compares this node's state with that of `node`, using the newest position for which both have a digest.
     pub(crate) fn compare(&self, node: u64, theirs: &[(u64, Hash)]) {
         let mut known = self.lock();
         let common = theirs.iter().rev().find_map(|(seq, digest)| Some((seq, known.digests.get(seq)? != digest)));

@@ -27,7 +27,7 @@ use crate::read::published_state::StateUpdate;
 use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
 
-/// A long apply publishes its progress after this many records, so that responses do not wait for the rest.
+/// Number of records after which a long apply publishes its progress, so that responses are not held up.
 const PUBLISH_AFTER_RECORDS: usize = 4_096;
 /// A long apply also publishes its progress after this many bytes. One record may hold thousands of reports, and a
 /// node that is catching up must not keep its leader waiting for all of them.
@@ -51,10 +51,10 @@ struct Unpublished {
     own_records: Vec<Record>,
     /// The position of an [`Event::StateMarked`] in the entry that is being applied.
     mark_seq: Option<u64>,
-    /// The last such position, with the state at the end of its entry. All nodes compare their digests of this state.
+    /// The last marked position and the state after its log entry. All nodes compare their digests of this state.
     marked_state: Option<(u64, Arc<State>)>,
     log_bytes: u64,
-    /// True if the settings changed, which may include the time zone.
+    /// True if the settings, and therefore possibly the time zone, have changed.
     settings_changed: bool,
 }
 
@@ -135,13 +135,14 @@ impl Machine {
         self.notify_rules(self.applied_state.ledger.state.rules)?;
         self.position.seq = self.applied_state.ledger.state.heads.seq;
         if let Some(seq) = unpublished.mark_seq.take() {
-            // The state at the end of the entry is the same on every node, no matter how many entries an apply covers.
+            // The state after an entry is the same on every node, regardless of how entries are grouped when they are
+            // applied.
             unpublished.marked_state = Some((seq, Arc::new(self.applied_state.ledger.state.clone())));
         }
         Ok(())
     }
 
-    /// Decides and applies the intents.
+    /// Decides the outcome of each intent and applies the resulting records.
     fn decide(
         &mut self,
         stamp: &Stamp,
@@ -160,13 +161,13 @@ impl Machine {
         broken.map_or(Ok(()), Err)
     }
 
-    /// Applies entries until the progress should be published, and publishes it.
+    /// Applies entries until it is time to publish, then publishes the new state.
     fn apply_until_publish(
         &mut self,
         entries: &mut impl Iterator<Item = EntryResponder<TypeConfig>>,
     ) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
-        // Threads that were just woken may be waiting for this core even if another one is idle, so let them run first.
+        // Yield to threads that were just woken: they may be queued on this CPU core even if another core is idle.
         thread::yield_now();
         let update = shared.published.begin_update();
         let mut unpublished = Unpublished::default();
@@ -189,7 +190,7 @@ impl Machine {
         self.shared.clock.observe(&published.state);
         self.shared.outages.committed();
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
-        // Append to the journal and publish before waking the callers, so that each can read its own write.
+        // Append to the journal and publish before waking the callers, so that each caller can read its own write.
         self.shared.journal.append(rows, self.position.clone());
         update.publish(Arc::clone(&published));
         self.shared.waiters.answer(own_records, &published);

@@ -1,8 +1,8 @@
 //! Verifies a stopped node's journal: recomputes both hash chains from the stored bytes, and compares them with the
 //! stored digests and with the chain head recorded at the end of each day.
 //!
-//! Anyone who can write the files can also compute matching chains. The journal is only proven unchanged if its last
-//! digest equals that of other nodes at the same position, or one that was recorded elsewhere.
+//! Anyone who can write the files can also compute matching chains. To prove that the journal is unchanged, compare its
+//! last digest with another node's digest at the same position, or with a digest that was recorded elsewhere.
 
 use std::path::Path;
 
@@ -30,7 +30,7 @@ pub struct Verified {
     pub digest: Hash,
     /// Number of records checked.
     pub records: u64,
-    /// Number of expired records that were dropped. The audit chain still holds the chain heads of their days.
+    /// Number of expired records that were dropped. The audit chain still holds each dropped day's chain head.
     pub dropped: u64,
     /// The head of the audit chain at the requested position, and the digest at that position unless the day's records
     /// were dropped.
@@ -54,7 +54,7 @@ pub enum Broken {
         /// The decoding error.
         why: String,
     },
-    /// The record contains the wrong position, or belongs to the other chain.
+    /// The record is stored at the wrong position or in the wrong chain.
     #[error("record {0} is stored at the wrong position or in the wrong chain")]
     Misplaced(u64),
     /// A record is missing.
@@ -64,7 +64,7 @@ pub enum Broken {
     #[error("record {0} or an earlier one was modified: its digest does not match")]
     Changed(u64),
     /// The chain head that is recorded at a day's end differs from the computed one.
-    #[error("a record of the day closed by record {0} was modified")]
+    #[error("a record was modified in the license day that ends at record {0}")]
     DayChanged(u64),
     /// The journal ends before the position recorded in the database.
     #[error("the journal ends at record {last}, but should end at {position}")]
@@ -76,7 +76,7 @@ pub enum Broken {
     },
 }
 
-/// Recomputes the chains of the journal in `data_dir`. `seen` is called with the current and the last position.
+/// Recomputes the hash chains of the journal in `data_dir`. Calls `seen` with the current and final positions.
 ///
 /// # Errors
 /// Fails if the journal cannot be read, or is not valid.
@@ -201,7 +201,7 @@ fn rules_of(record: &Record) -> Option<u32> {
     })
 }
 
-/// Returns the bulk chain's head for the day that a record closes.
+/// If the record closes a day, returns that day's bulk chain head.
 fn day_closed(record: &Record) -> Option<Hash> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(closed.bulk_head) } else { None })

@@ -1,4 +1,5 @@
-//! License days in the cluster's time zone. The leader computes them for its stamps, so the rules need no time zones.
+//! License days in the cluster's time zone. The leader computes the day boundaries and includes them in each batch's
+//! stamp, so the rules never deal with time zones.
 
 use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};

@@ -178,5 +178,5 @@ fn problem(shared: &Shared) -> Option<&'static str> {
              --accept`",
         );
     }
-    (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock differs greatly from the majority: correct it")
+    (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock is far from that of most nodes: correct it")
 }

@@ -1,4 +1,4 @@
-//! Describes this node's history to its peers, and stops the node if a peer proves that this node has lost data.
+//! Describes this node's history to its peers, and stops the node if a peer's history shows that it has lost data.
 
 use std::io::ErrorKind;
 use std::sync::{Arc, OnceLock};

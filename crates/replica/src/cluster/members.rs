@@ -199,7 +199,7 @@ async fn check_harmless(
     let harm = |synced: &BTreeSet<u64>| {
         if let Some(node) = needed.filter(|node| !synced.contains(node)) {
             return Some(format!(
-                "node {node} does not acknowledge writes: it is down or lagging, or its disk is unresponsive"
+                "node {node} is not acknowledging writes: it is down or lagging, or its disk is unresponsive"
             ));
         }
         [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {

@@ -1,6 +1,6 @@
-//! Detects outages, so that the leader can mark its first batch after one. Every node tracks this, because any of them
-//! may become the next leader. A restart counts as an outage, since the node cannot know whether the others kept
-//! running.
+//! Detects outages, so that the leader can flag the first batch that follows an outage. Every node tracks outages,
+//! because any node may become the next leader. A restart counts as an outage, since the node cannot know whether the
+//! others kept running.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Compares cluster time with the nodes' wall clocks, and computes the time that an administrator would set.
+//! Compares cluster time with the nodes' wall clocks, and computes the new time for an administrator to accept.
 
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::rules::Rules;

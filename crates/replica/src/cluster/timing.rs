@@ -1,4 +1,4 @@
-//! Election timers, and the timeouts derived from them and from measured delays.
+//! Election timers, and the timeouts that are derived from those timers and from measured latencies.
 
 use std::sync::Arc;
 use std::time::Duration;

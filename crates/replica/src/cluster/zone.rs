@@ -1,7 +1,7 @@
 //! Looks up time zones by name. Zone rules change several times a year, so the system's data is preferred. The
 //! built-in data is used if it is newer or the system has none.
 //!
-//! Nodes may have different zone data. That is safe, because only the leader uses it, to stamp a batch.
+//! Nodes may have different time zone data. This is safe, because only the leader's data is used to stamp a batch.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Parses certificates: the peer that a certificate names, its public key, and its expiry.
+//! Parses a certificate to extract the peer's identity, the public key and the expiry time.
 
 use std::net::IpAddr;
 

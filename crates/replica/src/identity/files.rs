@@ -1,4 +1,4 @@
-//! Reads and writes identity files. Secret files are created with permissions that only let their owner read them.
+//! Reads and writes identity files. Files that contain secrets are readable only by their owner.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;

@@ -1,5 +1,5 @@
-//! A node's prepared file: its addresses, its certificates, and the data it needs to bootstrap or join from an empty
-//! disk.
+//! The prepared file, which contains a node's addresses and certificates, and the data needed to bootstrap or join a
+//! cluster from an empty disk.
 
 use std::path::Path;
 

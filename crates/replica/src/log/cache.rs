@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use super::{Entry, LogId};
 
-/// The default limit. Payloads are shared with readers, not copied.
+/// The default size limit of the cache. Payloads are shared with readers, not copied.
 pub(super) const CACHE_BYTES: usize = 64 << 20;
 /// Memory overhead of an entry in addition to its encoded size.
 const ENTRY_BYTES: usize = 128;
@@ -62,7 +62,7 @@ impl Cache {
         self.shrink(usize::MAX);
     }
 
-    /// Evicts the oldest evictable entries to meet the limit, but no more than about `bytes` per call.
+    /// Evicts the oldest eligible entries until the cache is within its limit. Frees at most about `bytes` per call.
     fn shrink(&mut self, bytes: usize) {
         let least = self.limit.max(self.bytes.saturating_sub(bytes));
         let stay = self.first_unwritten.max(self.first_unpurged);

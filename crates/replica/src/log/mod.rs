@@ -3,7 +3,7 @@
 //! - **Sync** (`writer.rs`): a single thread performs all writes in the order of openraft's calls. It appends all
 //!   pending changes to the WAL, syncs once, and then acknowledges them.
 //! - **Recovery** (`recovery.rs`): at startup, the newest entries are read from the WAL and checked against the
-//!   database. A node that has lost anything it acknowledged does not start.
+//!   database. A node that has lost acknowledged data refuses to start.
 //! - **File format**: `store/wal.rs` describes the WAL file, and `WalRecord` in `recovery.rs` describes what a record
 //!   contains.
 //! - **Reads** (`reader.rs`): new entries are served from the cache immediately, older ones from the database.
@@ -120,7 +120,7 @@ impl LogStore {
     /// Opens and recovers the log. This must finish before the node takes part in an election.
     ///
     /// # Errors
-    /// Fails if something is missing or damaged, or the log lacks something that this node acknowledged.
+    /// Fails if a file is missing or damaged, or if the log has lost data that this node acknowledged.
     pub fn open(log_dir: &Path, wal_path: &Path, options: LogOptions) -> Result<Self, StoreError> {
         let db = LogDb::open(log_dir)?;
         let wal = Wal::open(wal_path, Shape::USUAL)?;
@@ -169,8 +169,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
         let before = self.shared.view_mut().vote.replace(*vote);
-        // Learning that the chosen candidate has won commits this node to nothing new, and the leader announces it
-        // again after a restart. Skipping the write saves each node two syncs before the new leader's first entry.
+        // Marking an existing vote as committed need not be durable: it makes no new promise, and the leader announces
+        // its election again after a restart. Skipping the write saves each node two syncs before the new leader's
+        // first entry.
         if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
             return Ok(());
         }
@@ -271,8 +272,8 @@ impl LogHandle {
         self.shared.db.sizes()
     }
 
-    /// Returns the candidate that this node last voted for, or the leader it has accepted since. A new vote is visible
-    /// here before it is sent.
+    /// Returns the candidate that this node last voted for, or the leader that it has accepted since then. A new vote
+    /// is visible here before it is sent.
     #[must_use]
     pub fn voted_leader(&self) -> Option<LeaderIdOf<TypeConfig>> {
         self.shared.view().vote.map(|vote| vote.leader_id)

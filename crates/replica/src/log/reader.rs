@@ -17,8 +17,8 @@ use super::state::{SharedLog, gap, next_index};
 use super::{Entry, Vote};
 use crate::types::TypeConfig;
 
-/// Maximum size of a bounded read, and thus of one frame to a peer, unless the first entry alone is larger. It is small
-/// because a leader probing for the end of a follower's log sends several frames that are discarded.
+/// Maximum size of a bounded read, and thus of one frame sent to a peer, unless the first entry alone is larger. The
+/// limit is small because several frames are discarded while a leader probes for the end of a follower's log.
 const MAX_READ_BYTES: usize = 256 << 10;
 
 type LeaderId = LeaderIdOf<TypeConfig>;
@@ -136,7 +136,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 /// An iterator over entries, which are read in chunks. It ends after the first error.
 struct Walk {
     reader: LogReader,
-    /// If set, iteration stops as soon as the vote no longer names this leader, because the log may then change.
+    /// If set, iteration stops once the vote is no longer for this leader, because the log may then change.
     leader: Option<LeaderId>,
     /// True once an entry has been returned. From then on, a missing entry is an error.
     begun: bool,

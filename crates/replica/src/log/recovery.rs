@@ -19,8 +19,8 @@ use crate::types::encoding::{self, Encodable};
 /// Maximum overhead of an entry in a WAL record: its index and length.
 const ENTRY_BYTES: usize = 18;
 
-/// The payload of a WAL record. Once it is synced, the node must never lose the entry `last` (or a snapshot that
-/// replaces it), and must keep this vote or a higher one.
+/// The payload of a WAL record. Once the record is synced, the node must never lose the entry `last` (or a snapshot
+/// that replaces it), and its vote must never fall below `vote`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WalRecord {
     #[serde(with = "encoding")]
@@ -58,7 +58,7 @@ pub(super) fn bytes_of(entries: &[WalEntry]) -> usize {
 /// Recovers the log and returns its view and the last WAL record, without entries. Fails if the log lacks anything
 /// that was acknowledged.
 pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), StoreError> {
-    // A WAL that is older than the database, such as a restored copy, may hide later acknowledgements.
+    // A WAL that is older than the database (for example, a restored copy) may be missing later acknowledgements.
     if value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
         let detail = format!("it ends at record {}, but the log database refers to later records", wal.lsn());
         return Err(damaged_wal(wal.path(), detail));

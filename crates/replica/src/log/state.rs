@@ -36,7 +36,7 @@ pub(crate) struct View {
     /// The last entry, or the last purged entry if the log is empty.
     pub(super) last: Option<LogId>,
     pub(super) live_bytes: u64,
-    /// Number of truncations so far. A reader that sees this change restarts its read.
+    /// Number of truncations so far. A reader restarts its read if this number changes.
     pub(super) truncations: u64,
     pub(crate) cache: Cache,
 }
@@ -140,7 +140,7 @@ impl View {
         }
     }
 
-    /// Reduces `live_bytes` by the average size of `entries` entries. The estimate needs no disk read, and reaches 0
+    /// Reduces `live_bytes` by `entries` times the average entry size. This estimate needs no disk read, and reaches 0
     /// when all entries are gone.
     fn forget(&mut self, entries: u64) {
         let all = (next_index(self.last) - next_index(self.purged)).max(1);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// Approximate number of recent syncs in the moving average.
 const AVERAGED: u32 = 8;
 
-/// The log writer's sync times. They remain readable while the writer hangs.
+/// The log writer's sync times. They can be read even if the writer hangs.
 #[derive(Debug, Default)]
 pub struct SyncTimes(Mutex<Times>);
 

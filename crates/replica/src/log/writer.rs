@@ -1,6 +1,5 @@
-//! The log writer: a thread that appends all pending changes to the write-ahead log (WAL), syncs it once, and
-//! acknowledges them. Syncing on the replica's thread would cost 11 to 15 % of throughput and let a slow disk block
-//! reads.
+//! The log writer: a thread that appends all pending changes to the write-ahead log (WAL), syncs once, and acknowledges
+//! the changes. Syncing on the replica's thread would reduce throughput by 11-15% and let a slow disk block reads.
 //!
 //! WAL records contain the entries themselves, which normally stay in the WAL and the cache until they are purged. The
 //! oldest entries are moved to the database only if the WAL fills up before a purge, and the WAL releases them once
@@ -36,7 +35,7 @@ const MAX_QUEUED_JOBS: usize = 4096;
 pub(super) enum Job {
     /// Make a change and all earlier ones durable, and acknowledge it.
     Commit { change: Change, done: Completion },
-    /// Truncate the log after this entry. The WAL records this first.
+    /// Remove all entries after `to`. The truncation is recorded in the WAL first.
     Truncate { to: Option<LogId>, done: Completion },
     /// Free the disk space of purged entries.
     Purge,
@@ -65,7 +64,7 @@ impl Completion {
         let result = result.map_err(io::Error::from);
         match self {
             Completion::Openraft(callback) => callback.io_completed(result),
-            // A caller that is no longer waiting has been shut down and needs no result.
+            // The caller only stops waiting when it shuts down, in which case the result is not needed.
             Completion::Waiter(waiter) => drop(waiter.send(result)),
         }
     }
@@ -204,7 +203,8 @@ impl Worker {
                 Change::Snapshot(last) => values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, last)),
             }
         }
-        // Sync the database first. Recovery rejects a WAL that records a vote or snapshot which the database lacks.
+        // Sync the database first: recovery fails if the WAL records a vote or snapshot that is missing from the
+        // database.
         if !values.is_empty() {
             self.sync(values)?;
         }
@@ -229,8 +229,8 @@ impl Worker {
         bytes + RECORD_OVERHEAD_BYTES <= self.wal.payload_bytes()
     }
 
-    /// Appends a record to the WAL unless it equals the last one. Returns the record without its entries, as the
-    /// starting point for the next one.
+    /// Appends a record to the WAL unless it equals the previous record. Returns the record without its entries, to be
+    /// used as the basis for the next record.
     fn append_record(&mut self, mut record: WalRecord) -> Result<WalRecord, StoreError> {
         if record == self.last_record {
             return Ok(record);
@@ -255,7 +255,7 @@ impl Worker {
         Ok(record)
     }
 
-    /// Truncates the log. The WAL records this first, so that recovery can finish the truncation after a crash.
+    /// Truncates the log. The truncation is recorded in the WAL first, so that recovery can finish it after a crash.
     fn truncate(&mut self, to: Option<LogId>) -> Result<(), StoreError> {
         self.shared.refuse_after_failure()?;
         let end = to.max(self.shared.view().purged);
@@ -312,9 +312,9 @@ impl Worker {
         self.wal.release(end);
     }
 
-    /// Makes the purge durable, and then deletes the purged entries. If that fails, the next purge deletes them.
+    /// Makes the purge durable, then deletes the purged entries. If the deletion fails, the next purge retries it.
     fn purge(&mut self) {
-        // Use the newest purge, which may be later than this job's: the stored value must never move backward.
+        // Use the latest purge position, which may be newer than this job: the stored value must never move backward.
         let Some(purged) = self.shared.view().purged else { return };
         let mut values = LogBatch::default();
         values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
@@ -328,7 +328,8 @@ impl Worker {
         }
     }
 
-    /// Saves the committed position at shutdown, so that the next start can apply up to it without a leader.
+    /// Saves the committed position at shutdown, so that after a restart the node can apply entries up to that position
+    /// without waiting for a leader.
     fn save_committed(&self) {
         let mut values = LogBatch::default();
         values.put_meta(COMMITTED, &encoding::encode(VALUE_FORMAT, &self.shared.view().committed));

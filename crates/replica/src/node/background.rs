@@ -1,4 +1,4 @@
-//! Background tasks of a node: they track the leader, advance cluster time, poll the peers' status and limit disk use.
+//! A node's background tasks, which track the leader, advance cluster time, poll peer status and limit disk usage.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Operations on the files of a stopped node or a backup: checking them, and turning them into a restored cluster.
+//! Offline operations on a stopped node's files or on a backup: verifying the data, and restoring a cluster from it.
 
 use std::path::Path;
 use std::sync::Arc;

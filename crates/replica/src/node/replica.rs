@@ -146,7 +146,7 @@ impl Replica {
     /// Fails if the files cannot be copied or another backup is in progress.
     pub async fn backup(&self) -> Result<BackupFiles, Unavailable> {
         match self {
-            Replica::InMemory(_) => Err(Unavailable::Membership("this node has no files".to_owned())),
+            Replica::InMemory(_) => Err(Unavailable::Membership("an in-memory node cannot be backed up".to_owned())),
             Replica::Cluster(cluster) => cluster.backup().await,
         }
     }

@@ -1,5 +1,5 @@
-//! The call connection to a peer, which multiplexes requests whose responses may arrive in any order. It is opened on
-//! demand and reopened after a failure. Pings detect a dead peer and measure the round trip.
+//! The RPC connection to a peer. Requests are multiplexed, and responses may arrive in any order. The connection is
+//! opened on demand and reopened after a failure. Pings detect a dead peer and measure the round-trip time.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! Limits the number of connections per peer. A peer that silently loses its connections opens new ones, so the newest
-//! few for each purpose are kept and older ones are closed. Dead connections thus cannot crowd out live ones.
+//! Limits the number of connections per peer. A peer that silently loses its connections opens new ones, so only the
+//! newest few connections of each kind are kept. This prevents dead connections from crowding out live ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};

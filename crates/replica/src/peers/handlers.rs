@@ -27,7 +27,7 @@ const MAX_CALLS: usize = 1_024;
 /// Maximum duration of a call, regardless of the caller's timeout.
 const MAX_CALL_TIME: Duration = Duration::from_secs(60);
 /// The error for requests that followed a failed one.
-const DROPPED: &str = "an earlier request of the stream failed";
+const DROPPED: &str = "an earlier request on this stream failed";
 
 /// An active append stream into openraft.
 struct Running {

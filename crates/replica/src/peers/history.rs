@@ -1,8 +1,8 @@
-//! The last step of the greeting, in which two nodes check that they share one history.
+//! The last step of the greeting, in which two nodes check that they share the same history.
 //!
-//! A cluster id, a node id and a certificate can all come from a file, so two data directories can have the same ones.
-//! Raft cannot tell such nodes apart: it assumes that log entries with the same id have the same content. Peers
-//! therefore exchange a [`History`], and close the connection before any Raft message if the two conflict.
+//! The cluster id, node id and certificate can all be copied from a file, so two data directories can have the same
+//! identity. Raft cannot tell such nodes apart: it assumes that log entries with the same id have the same content.
+//! Peers therefore exchange a [`History`] before any Raft message, and close the connection if the histories conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, OnceLock};
@@ -52,7 +52,7 @@ pub enum Conflict {
     #[error("it is a voter, but its log is empty")]
     Emptied,
     /// The node has lost membership changes, and may have committed writes on its own since.
-    #[error("its data is an old copy from the time when it was the only voter")]
+    #[error("its data is an old copy from when it was the only voter")]
     RolledBack,
     /// The node cannot present a bootstrap mark.
     #[error("it runs version 0.3 or older, and the cluster has adopted rules version 8")]

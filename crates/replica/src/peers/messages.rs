@@ -1,5 +1,5 @@
-//! The messages between peers: the values inside the frames. Their encoding is positional, so variants and fields may
-//! only be added at the end, and a change in meaning requires a new [`WIRE_FORMAT`].
+//! The messages that peers exchange, one per frame. The encoding is positional, so variants and fields may only be
+//! added at the end, and a change in meaning requires a new [`WIRE_FORMAT`].
 
 use std::collections::BTreeMap;
 use std::fmt;

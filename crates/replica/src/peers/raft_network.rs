@@ -1,4 +1,4 @@
-//! Implements openraft's network traits with the connections of this module.
+//! Implements openraft's network traits on top of the peer transport.
 
 use std::future::Future;
 use std::pin::Pin;

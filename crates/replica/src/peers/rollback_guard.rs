@@ -1,5 +1,5 @@
-//! Tracks the entries that a peer has stored, and detects if it later has fewer because its disk was restored from an
-//! older copy or wiped under the same node id. openraft itself only asserts this in debug builds.
+//! Tracks which entries a peer has stored, and detects when the peer loses some of them because its disk was wiped or
+//! restored from an older copy without a change of node id. openraft itself only checks this in debug builds.
 
 use super::messages::{Acknowledged, LogId, Vote};
 

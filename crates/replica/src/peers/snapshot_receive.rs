@@ -1,5 +1,5 @@
-//! Receives snapshots. Each goes into a new directory, which is verified and synced before use, and removed if the
-//! transfer is incomplete.
+//! Receives snapshots. Each snapshot is written to a new directory, which is verified and synced before use, or removed
+//! if the transfer does not complete.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@ use quartermaster_core::domain::record::Stored;
 
 use crate::{Page, Replica, Unavailable};
 
-/// Number of records read at a time. Cancelled work stops at the end of its page.
+/// Number of records read at a time. A cancelled read stops at the end of the current page.
 const PAGE: usize = 4_000;
 
 impl Replica {

@@ -22,7 +22,7 @@ use crate::node::shared::Shared;
 use crate::peers::messages::LeaderId;
 use crate::types::TypeConfig;
 
-/// If the first peers have not responded after this long, all remaining voters are contacted too.
+/// Delay after which the remaining voters are contacted if the first peers have not responded.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(5);
 
 /// The peers that confirmed this node's leadership most recently. They are contacted first.
@@ -44,7 +44,7 @@ struct Claim {
     id: LeaderId,
     /// A log index that covers every write that this leader and its predecessors have acknowledged.
     index: u64,
-    /// One set of voters, or two while the membership changes. A quorum needs a majority of each.
+    /// The set of voters, or two sets during a membership change. A quorum needs a majority of each set.
     voters: Vec<BTreeSet<u64>>,
 }
 
@@ -68,7 +68,7 @@ impl Claim {
     }
 }
 
-/// Returns true if a quorum follows the leader. Contacts the peers in `last` first, and the others if those are slow.
+/// Returns true if a quorum confirms the leader. Contacts the peers in `last` first, and the rest only if needed.
 async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     claim: &Claim,
     followers: &mut BTreeSet<u64>,
@@ -93,8 +93,9 @@ async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     true
 }
 
-/// Returns an index that covers every acknowledged write, once a quorum has confirmed this node's leadership. If a
-/// peer requested the index, `asking` holds its id and the leader it follows, which counts as its confirmation.
+/// Returns an index that covers every acknowledged write, once a quorum has confirmed this node's leadership. If a peer
+/// requested the index, `asking` holds the peer's id and current leader. If that leader matches, the request itself
+/// counts as the peer's confirmation.
 pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>) -> Option<u64> {
     let node = shared.node;
     let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;

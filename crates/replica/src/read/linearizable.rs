@@ -16,10 +16,10 @@ use crate::peers::messages::{PeerCall, PeerReply};
 use crate::write::gather::wait_to_fill;
 use crate::{Unavailable, ignore};
 
-/// Delay after a failed barrier. A leader change cuts it short.
+/// Delay before a failed barrier is retried. The retry happens immediately if the leader changes.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How long a barrier waits for this node to apply its read index. The timeout is long because a retry would only have
-/// to wait for a later index.
+/// Timeout for this node to apply entries up to a barrier's read index. It is long because retrying would not help: the
+/// retry would have to wait for an even later index.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The queue of requests that are waiting for the next barrier.
@@ -65,7 +65,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
         waiting.push(first);
         wait_to_fill(&readers).await;
         while !waiting.is_empty() {
-            // Requests that arrived so far join this barrier; later ones wait for the next.
+            // Requests that have already arrived join this barrier; later ones wait for the next.
             while let Ok(more) = readers.try_recv() {
                 waiting.push(more);
             }

@@ -40,7 +40,8 @@ impl FrozenState {
 pub enum Readers {
     /// Readers run on other threads and never block. The parts of the state that change are copied.
     OtherThreads,
-    /// Readers run on the state machine's thread, so the state is changed in place. Any other thread blocks meanwhile.
+    /// Readers run on the state machine's thread, so the state is updated in place. Other threads block during an
+    /// update.
     SameThread,
 }
 

@@ -15,7 +15,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use super::published_state::FrozenState;
 use crate::Reply;
 
-/// How far a view's time may lag behind the clock. Tolerating some lag avoids a clone on most reads.
+/// Maximum time by which a view may lag behind the clock. Tolerating some lag avoids a clone on most reads.
 const MAX_LAG_MS: u64 = 1_000;
 
 /// An immutable snapshot of the state.

@@ -1,5 +1,5 @@
-//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed. A file gets its
-//! final name only after both the file and all rows up to its sequence number are on disk.
+//! Checkpoint files, which are stored in the `state` database's directory. Each is written once and never changed. A
+//! file gets its final name only after both the file and all rows up to its sequence number are on disk.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};

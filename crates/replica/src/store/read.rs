@@ -1,4 +1,4 @@
-//! Specialized journal reads: audit rows only, rows in reverse order, and the disk space that rows take.
+//! Specialized journal queries: reading only audit rows, reading in reverse order, and measuring disk usage.
 
 use rocksdb::{Direction, IteratorMode, Range, ReadOptions, Snapshot};
 

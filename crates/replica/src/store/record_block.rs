@@ -1,5 +1,5 @@
-//! Record blocks: bulk records that are written together are stored as one database value, because the cost of writing
-//! a value barely depends on its size. The key is the sequence number of the last record.
+//! Record blocks: bulk records that are written together are stored as one database value, because the cost of a write
+//! depends little on the value's size. The key is the sequence number of the last record.
 
 use super::state_db::{Retention, StoredRow};
 

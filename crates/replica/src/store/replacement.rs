@@ -1,4 +1,4 @@
-//! Atomically replaces the files of the `state` database with those of a snapshot, even if the node is killed.
+//! Replaces the files of the `state` database with those of a snapshot. The swap is atomic even if the node is killed.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -29,7 +29,7 @@ pub enum Unavailable {
     #[error("this node is busy: too many requests are waiting here or at the leader")]
     Busy,
     /// The request is larger than a log entry may be; nothing was proposed.
-    #[error("the request is too large: {bytes} bytes exceeds the limit of {most}")]
+    #[error("the request is too large: {bytes} bytes, but the limit is {most}")]
     TooLarge {
         /// The size of the request.
         bytes: usize,
@@ -49,7 +49,7 @@ pub enum Unavailable {
     #[error("{0}")]
     NeedsUpgrade(String),
     /// The response must be signed, but the node has no certificate.
-    #[error("this node has no certificate to sign with")]
+    #[error("this node cannot sign because it has no certificate")]
     NoCertificate,
     /// Cluster time cannot be set, because no majority of the nodes has the same time.
     #[error("{0}")]

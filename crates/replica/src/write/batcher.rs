@@ -32,7 +32,7 @@ pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
 /// Timeout for one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader
 /// hangs.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay before a failed attempt is retried. A leader change cuts it short.
+/// Delay before a failed attempt is retried. The retry happens immediately if the leader changes.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Maximum number of batches forwarded by other nodes that may be queued here.
 const MAX_FORWARDED: usize = 256;
@@ -50,7 +50,7 @@ pub(crate) enum Attempt {
 
 /// An item in the proposal queue.
 enum Item {
-    /// The number of an intent that was submitted on this node.
+    /// An intent that was submitted on this node, identified by its number.
     Own(u64),
     /// A batch that a follower forwarded to this node.
     Forwarded(Vec<Bytes>, Forwarder),
@@ -61,7 +61,7 @@ enum Item {
 /// The reply channel of a forwarded batch.
 struct Forwarder {
     answer: oneshot::Sender<Attempt>,
-    /// The permit is held by the batch, not by the call, which may be cancelled while the batch is still queued.
+    /// The batch holds the permit, because the RPC may be cancelled while the batch is still queued.
     _permit: OwnedSemaphorePermit,
 }
 
@@ -113,7 +113,7 @@ impl Proposals {
         Some(if sent { result.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
     }
 
-    /// Takes all permits for forwarded batches until the result is dropped.
+    /// Takes all permits for forwarded batches, and holds them until the returned value is dropped.
     #[cfg(test)]
     pub(crate) fn take_all_places(&self) -> Vec<OwnedSemaphorePermit> {
         // A capacity probe may briefly hold a permit.
@@ -141,7 +141,7 @@ struct PendingBatch {
 }
 
 impl PendingBatch {
-    /// Adds an item, or returns it when it does not fit.
+    /// Adds an item to the batch, or gives the item back if it does not fit.
     fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
         let is_rejected = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_correct_time(intent);
         match item {
@@ -218,7 +218,8 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     }
 }
 
-/// Makes one attempt to propose a batch. Returns true if it is known to be committed; otherwise requeues its intents.
+/// Makes one attempt to propose a batch. Returns true if the batch is known to be committed; otherwise requeues its
+/// intents.
 async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bool {
     let PendingBatch { numbers, intents, forwarded, tick, .. } = pending;
     let mut leadership = shared.leadership.subscribe();

@@ -1,4 +1,5 @@
-//! Tracks the callers on this node that are waiting for their intents to be applied. The state machine wakes them.
+//! Tracks the callers on this node that are waiting for their intents to be applied, so that the state machine can wake
+//! them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -136,15 +137,15 @@ impl PendingProposals {
         }
     }
 
-    /// Fails an intent that was just taken but will not be proposed. If an earlier attempt may still succeed, the
-    /// caller gets [`Unavailable::Unknown`] instead of `why`.
+    /// Rejects an intent that was just taken for an attempt but will not be proposed. If an earlier attempt may still
+    /// succeed, the caller gets [`Unavailable::Unknown`] instead of `why`.
     pub(crate) fn refuse(&self, number: u64, why: Unavailable) {
         if let Some(waiter) = self.lock().remove(number) {
             ignore(waiter.answer.send(Err(if waiter.open > 1 { Unavailable::Unknown } else { why })));
         }
     }
 
-    /// Removes an intent whose caller gave up and returns its progress, or `None` if it has already completed.
+    /// Removes an intent whose caller gave up. Returns the intent's progress, or `None` if it has already completed.
     pub(crate) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
         let waiter = self.lock().remove(number)?;
         Some(match waiter.open {

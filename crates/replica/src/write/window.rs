@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batcher::MAX_BATCH_BYTES;
 
-/// Number of batches started during one long round, so that a request waits only a small fraction of a round.
+/// Number of batches started during one long commit round, so that a request waits only a small fraction of a round.
 const BATCHES_PER_ROUND: u32 = 24;
 /// Minimum time between two overlapping batches. This is the resolution of tokio's timers.
 const MIN_GAP: Duration = Duration::from_millis(1);
@@ -37,8 +37,8 @@ pub(super) struct Window<'a> {
 }
 
 impl<'a> Window<'a> {
-    /// Adds an attempt that resolves to true if its batch was committed. It only makes progress while the window is
-    /// awaited.
+    /// Adds an attempt, which resolves to true if its batch was committed. Attempts only make progress while the window
+    /// is being awaited.
     pub(super) fn push(&mut self, bytes: usize, attempt: impl Future<Output = bool> + Send + 'a) {
         self.last += 1;
         let number = self.last;

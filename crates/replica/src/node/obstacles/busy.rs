@@ -1,5 +1,5 @@
-//! Detects that this node cannot get writes committed although it has a leader, because the leader's queue or its own
-//! journal tail is full. Such a node is busy: it reports that it is not ready and rejects writes immediately.
+//! Detects when this node has a leader but cannot get writes committed, because the leader's queue or the local journal
+//! tail is full. Such a node is busy: it reports that it is not ready and rejects writes immediately.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Problems that a node can have despite a working disk and a leader: writes that are not committed, failing name
-//! lookups, and a disk that is too small.
+//! Problems that can occur even when a node has a working disk and a leader: stalled writes, failing DNS lookups, and a
+//! disk that is too small.
 
 pub(crate) mod addresses;
 pub(crate) mod busy;

@@ -23,13 +23,13 @@ use crate::apply::journal::Unreadable;
 use crate::apply::state::AppliedState;
 use crate::{Replica, Unavailable, View, next_calendar};
 
-/// Timeout for a query, including the time spent in the queue. Replay progress is kept, so a retry continues where it
-/// stopped.
+/// Timeout for a query, including the time spent in the queue. Replay progress is kept, so a retry resumes where the
+/// previous attempt stopped.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum time that a rebuilt state stays cached after its last use.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// Maximum number of distinct past states that readers may hold. A streamed list holds one until its client has read
-/// it.
+/// Maximum number of distinct past states that readers may hold. A streamed list response holds a state until the
+/// client has read the whole response.
 pub(crate) const MAX_HELD_STATES: usize = 2;
 /// Interval at which a waiting query checks whether a reader has released its state.
 const POLL: Duration = Duration::from_millis(10);
@@ -60,7 +60,7 @@ pub struct Query {
     scope: Scope,
     /// The newest record that the reader may see.
     last: u64,
-    /// Number of times that cluster time was set up to that record.
+    /// Number of times that cluster time had been set as of record `last`.
     times_set: u32,
 }
 
@@ -89,11 +89,11 @@ pub enum AsOfError {
         /// The earliest point that is still available.
         kept_from: Point,
     },
-    /// The requested point is after a backup was taken, but before the cluster was restored from that backup.
+    /// The requested point lies in the gap between a backup and the cluster's restore from that backup.
     Lost {
         /// The backup's last record.
         last_saved: u64,
-        /// The first point of the restored cluster.
+        /// The earliest point after the restore.
         kept_from: Point,
     },
     /// This node cannot serve the query right now.
@@ -170,7 +170,7 @@ impl Cache {
         let rebuilt = self.rebuilt.up_to(archive, point.seq, query.scope, abandoned)?;
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
         if let When::Time(at) = query.when {
-            // Days and licenses that ended during an outage have no record yet, so apply the passage of time here.
+            // Days that ended and licenses that expired during an outage have no record yet, so advance the time here.
             let calendar = next_calendar(&ledger.state, at).unwrap_or(ledger.state.calendar);
             let stamp = Stamp { at, calendar, times_set: ledger.state.times_set, after_outage: false };
             ledger.look_ahead(&stamp, |state, applied| {

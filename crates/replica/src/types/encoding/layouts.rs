@@ -1,5 +1,5 @@
-//! The layouts of openraft's values, as version 0.1 wrote them. When openraft changes a type, only the conversion
-//! changes.
+//! The serialized layouts of openraft's types, fixed since version 0.1. If openraft changes a type, only the conversion
+//! to and from its layout needs to change.
 
 use std::collections::{BTreeMap, BTreeSet};
 

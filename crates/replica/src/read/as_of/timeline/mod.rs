@@ -1,7 +1,7 @@
 //! Finds the latest record as of a given time.
 //!
-//! Time only goes backward where an administrator set it, so a binary search works between two such records. A time
-//! that occurred twice resolves to its last occurrence, because the clock was wrong the first time.
+//! Time only goes backward at records where an administrator set it, so binary search works between two such records. A
+//! time that occurred twice resolves to its last occurrence, because the clock was wrong the first time.
 
 mod runs;
 
@@ -17,10 +17,10 @@ use crate::{Page, PageBack};
 /// Number of audit records read at a time.
 const RECORDS_AT_A_TIME: usize = 4_096;
 
-/// A cache of the records that set cluster time. The journal is searched again only when there is a new one.
+/// A cache of the records that set cluster time. The journal is searched again only after the time is set again.
 #[derive(Default)]
 pub(super) struct Timeline {
-    /// Number of times that time had been set at the last search.
+    /// Number of times that cluster time had been set as of the last search.
     times_set: u32,
     /// The records that set the time, newest first.
     set_at: Vec<Point>,

@@ -1,4 +1,4 @@
-//! Divides the whole journal into runs of records whose times are in order, so that each can be bisected.
+//! Divides the journal into runs of records with ordered timestamps, so that each run can be binary searched.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ impl Replica {
     }
 }
 
-/// Returns the positions of all records that set the time, in order, including those before the earliest kept state.
+/// Returns the positions of all records that set cluster time, in order, including any that precede the oldest retained
+/// state.
 async fn set_at(as_of: &AsOf, archive: Arc<impl Archive>, query: Query) -> Result<Vec<u64>, Unavailable> {
     let mut cache = Arc::clone(&as_of.0).lock_owned().await;
     let search = move || -> Result<Vec<u64>, Unreadable> {
