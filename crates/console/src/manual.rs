@@ -1,4 +1,4 @@
-//! Serves the manual, for the links in alerts and dashboards. It needs neither a login nor a majority.
+//! Serves the manual, for the links in alerts and dashboards. It requires neither a login nor a quorum.
 
 use hyper::StatusCode;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};

@@ -195,7 +195,7 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
     };
     let is_open = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
     let message = if head.header(HOST).is_some_and(is_open) {
-        "the console accepts forms from other machines only over HTTPS; give the proxy a certificate and use https://"
+        "the console accepts forms from other machines only over HTTPS; enable TLS on the proxy and use https://"
     } else {
         "this form did not come from the console, so nothing was changed"
     };

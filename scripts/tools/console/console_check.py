@@ -190,7 +190,7 @@ class Day:
         """asks why a seat was refused, and releases one"""
         self.open("seats")
         self.browser.press("Why?", row="reviewer-5")
-        self.browser.sees("reviewer-1", "reviewer-3", "It would have passed")
+        self.browser.sees("reviewer-1", "reviewer-3", "It would have succeeded")
         self.inspect("why")
         self.open("seats")
         self.browser.press("Release", row="reviewer-2")

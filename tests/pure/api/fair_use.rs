@@ -68,7 +68,7 @@ async fn one_hostile_reporter_changes_no_honest_total_and_adds_a_bounded_number_
 
     let attention = lines(&estate.get("attention").await["items"], &["text"]);
     assert!(
-        attention.contains(&"user idx7 has reached its daily limit for reported bytes".to_owned()),
+        attention.contains(&"user idx7 has reached the daily limit for reported bytes".to_owned()),
         "{attention:?}"
     );
     for (query, records) in [("", 100), ("&audit=false", 240)] {

@@ -1,4 +1,4 @@
-//! Creates signed proofs that a seat is borrowed, which can be checked without the cluster.
+//! Creates signed proofs for borrowed seats. They can be verified offline.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

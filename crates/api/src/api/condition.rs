@@ -60,7 +60,7 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
         (tags, []) => {
             let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();
             let texts = texts.filter(|texts| texts.len() <= MAX_TAGS);
-            let texts = texts.ok_or_else(|| bad("If-Match", "expected * or an ETag value, including its quotes"))?;
+            let texts = texts.ok_or_else(|| bad("If-Match", "expected * or a quoted ETag"))?;
             // A tag that is not one of ours is valid syntax, but never matches.
             Ok(Some(Condition::OneOf(texts.into_iter().filter_map(from_hex).collect())))
         }

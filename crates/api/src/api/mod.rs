@@ -163,7 +163,7 @@ pub struct Call {
     /// The caller; `None` for public endpoints only.
     pub caller: Option<Caller>,
     pub credentials: Option<Credentials>,
-    /// The state that the caller was authenticated against. Reads are served from this view, and writes release it.
+    /// The state that the caller was authenticated against. Reads are served from it. A write releases it.
     pub view: Option<View>,
 }
 
@@ -205,7 +205,7 @@ pub trait Dialect: 'static {
     fn prepare(_cx: &Context, _head: &mut Head) -> Result<(), ApiError> {
         Ok(())
     }
-    /// Returns true if this request needs the extended deadline even though its route does not.
+    /// Returns true if this request needs the extended deadline even though its route normally does not.
     fn is_long(_head: &Head) -> bool {
         false
     }

@@ -34,7 +34,7 @@ const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
 /// The response header that marks a dry run.
 const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
 
-/// Returns the route of a request and its path parameters.
+/// Returns the matching route and the path parameters for a request.
 fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequest> {
     let path = D::path(head)?;
     let (template, path_params) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;

@@ -86,7 +86,7 @@ pub struct Request {
     pub body: Body,
 }
 
-/// A request's head as received.
+/// A request head as received, before decoding.
 #[derive(Debug)]
 pub struct Raw {
     pub method: Method,
@@ -143,7 +143,7 @@ impl Head {
         split_path(&self.encoded_path, true)
     }
 
-    /// Shortens the deadline to at most this long from now.
+    /// Caps the deadline at `max` from now.
     pub fn within(&mut self, max: Duration) {
         self.deadline = self.deadline.min(Instant::now() + max);
     }
@@ -197,7 +197,7 @@ impl Head {
     }
 }
 
-/// Splits a path on `/` and decodes each segment. Trailing and repeated slashes are ignored, since no name is empty.
+/// Splits a path and decodes each segment. Trailing and repeated slashes are ignored, as names are never empty.
 fn split_path(path: &str, plus_is_space: bool) -> Option<Vec<String>> {
     path.split('/')
         .filter(|segment| !segment.is_empty())
@@ -356,7 +356,7 @@ pub(super) fn in_utf8(body: Bytes) -> Bytes {
     text::unmarked(&body).map_or(body, Bytes::from)
 }
 
-/// Rejects compressed bodies, whose decompressed size the limits would not cover.
+/// Rejects compressed bodies, because decompressing them would bypass the size limits.
 ///
 /// # Errors
 /// Fails if the body is compressed.

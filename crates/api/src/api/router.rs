@@ -252,7 +252,7 @@ fn is_param(segment: &str) -> bool {
     segment.starts_with('{')
 }
 
-/// Finds the route of a request.
+/// Matches requests to routes.
 pub struct Router {
     /// Templates grouped by their first segment after the common prefix, so that a lookup only scans one group.
     templates: BTreeMap<&'static str, Vec<Template>>,

@@ -181,7 +181,7 @@ fn check_outcome(reply: Reply) -> Result<Reply, ApiError> {
         Outcome::Done(_) | Outcome::Counted(_) => Ok(reply),
         Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
         Outcome::Repeated { seq } => {
-            Err(Unavailable::NotServing(format!("cannot read record {seq}, which has the result of this request"))
+            Err(Unavailable::NotServing(format!("cannot read record {seq}, which contains the result of this request"))
                 .into())
         }
     }

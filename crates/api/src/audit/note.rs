@@ -1,6 +1,7 @@
 //! Signed notes. A note has a title, `name value` lines, an empty line, and a node's signature and certificate.
 //!
-//! The signature covers everything before the empty line. The title prevents one kind of note from passing as another.
+//! The signature covers everything before the empty line. The title prevents one kind of note from being
+//! mistaken for another.
 
 use std::str::FromStr;
 

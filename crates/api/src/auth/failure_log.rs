@@ -22,7 +22,7 @@ struct Window {
     failures: u32,
 }
 
-/// What to log for one failure.
+/// The log output for one failure.
 #[derive(Debug, PartialEq, Eq)]
 struct Lines {
     /// True if this failure gets its own line.

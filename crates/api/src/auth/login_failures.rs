@@ -62,7 +62,7 @@ impl Failures {
     }
 }
 
-/// Drops the pairs that have expired. If that is not enough, drops the half that expires first.
+/// Drops the pairs that have expired. If that is not enough, drops the half closest to expiry.
 fn make_room(pairs: &mut HashMap<(String, String), Failed>, now: Instant) {
     pairs.retain(|_, failed| failed.until > now);
     if pairs.len() >= MAX_PAIRS {

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 /// Timeout for replicating a lockout. Until it is replicated, only this node enforces it.
 const LOCK_OUT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why authentication or authorization failed.
+/// An authentication or authorization error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthError {
     /// The request has no credential.
@@ -84,10 +84,10 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Requires a right.
+    /// Checks that the caller has a right.
     ///
     /// # Errors
-    /// Fails if the caller does not have it.
+    /// Fails if the caller lacks the right.
     pub fn must(&self, needs: Right) -> Result<(), AuthError> {
         if self.rights.contains(&needs) { Ok(()) } else { Err(AuthError::Forbidden { needs }) }
     }
@@ -308,7 +308,7 @@ impl Access {
     }
 }
 
-/// The address that a password came from, and the state to check it against.
+/// The client's address, and the state against which its password is checked.
 struct Origin<'a> {
     address: &'a str,
     state: &'a State,

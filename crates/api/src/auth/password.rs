@@ -25,11 +25,11 @@ const HASH_THREADS: usize = 2;
 const MAX_QUEUED: usize = 256;
 /// Maximum time to wait for a hash on an overloaded machine. This equals the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(30);
-/// The nice value of the hashing threads. First logins must not slow down requests with a token or a recently verified
+/// The nice value of the hashing threads. Hashing must not slow down requests that use a token or a recently verified
 /// password.
 const NICE: i32 = 10;
 
-/// OWASP's second recommendation: 19 MiB, two passes, one lane.
+/// Uses the second configuration that OWASP recommends: 19 MiB, two passes, one lane.
 fn argon2() -> Argon2<'static> {
     let params = Params::new(19_456, 2, 1, None).expect("these parameters are within argon2's bounds");
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
@@ -87,7 +87,7 @@ impl Default for Hasher {
             let jobs = jobs.clone();
             let thread = std::thread::Builder::new().name(format!("passwords-{number}"));
             if let Err(error) = thread.spawn(move || run_jobs(&jobs)) {
-                tracing::error!(%error, "could not start a thread for password hashing");
+                tracing::error!(%error, "cannot start a thread for password hashing");
             }
         }
         Hasher { queue, dummy_hash: Arc::default() }
@@ -100,7 +100,7 @@ fn run_jobs(jobs: &Mutex<Receiver<Job>>) {
     if cfg!(target_os = "linux")
         && let Err(error) = rustix::process::setpriority_process(None, NICE)
     {
-        tracing::debug!(%error, "could not lower the priority of password hashing");
+        tracing::debug!(%error, "cannot lower the priority of password hashing");
     }
     loop {
         let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();

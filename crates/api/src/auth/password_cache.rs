@@ -96,7 +96,7 @@ impl SharedCheck<'_> {
 }
 
 impl Drop for SharedCheck<'_> {
-    /// The last request removes the check, whether or not there is a result.
+    /// Removes the check when its last waiter is dropped, even if it has not finished.
     fn drop(&mut self) {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         // Drop the reference under the lock. Otherwise two requests that end together could each see the other's

@@ -1,4 +1,4 @@
-//! Tracks when tokens were last used. Uses are written to the log in batches, so that no request has to write.
+//! Tracks when tokens were last used. Uses are written to the log in batches, so that requests never wait for this.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -7,7 +7,7 @@
 //! | `files.json` | size and SHA-256 of each entry before it |
 //! | `signature.json` | the node's signature of `files.json`, and its certificate |
 //!
-//! This module also has the file operations that the restore and rescue commands use.
+//! This module also contains the file operations that the restore and rescue commands use.
 
 mod read;
 mod write;

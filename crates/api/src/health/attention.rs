@@ -107,8 +107,8 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     for rejected in &cluster.rejected_nodes {
         let member = cluster.members.iter().find(|member| member.id == rejected.id);
         let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
-        let step = "stop the node and check its log; then restart it with its own disk and the version that the \
-            cluster runs, or replace it";
+        let step = "stop the node and check its log; then restart it with its original disk and the \
+                    cluster's current version, or replace it";
         add("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step);
     }
     let applied = furthest(cluster);
@@ -135,7 +135,7 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
             add("node_not_working", text, step);
         }
         match member.applied_seq.map(|seq| applied - seq) {
-            None => add("node_down", format!("node {name} does not respond"), START),
+            None => add("node_down", format!("node {name} is not responding"), START),
             Some(lag) if lag > MAX_LAG => {
                 let step = "wait for it to catch up; if it does not, check its disk and its network";
                 add("node_behind", format!("node {name} is behind by {lag} records"), step);
@@ -154,8 +154,8 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
         1 => String::new(),
         count => format!(" and {} more", count - 1),
     };
-    let effect = if worst.has_address { "it uses the last known address" } else { "it has no address for that node" };
-    let text = format!("node {} has trouble looking up {}{more} ({}): {effect}", member.name, worst.host, worst.error);
+    let effect = if worst.has_address { "using the last known address" } else { "no address is known for that host" };
+    let text = format!("node {} cannot reliably resolve {}{more} ({}): {effect}", member.name, worst.host, worst.error);
     Some(
         warning("name_lookup", text)
             .next("check the host name, and the name servers in the node's /etc/resolv.conf", ""),

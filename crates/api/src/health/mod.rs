@@ -50,7 +50,7 @@ fn why_not_working(member: &Member) -> Option<String> {
         return Some(format!("node {name} needs a snapshot but cannot receive it: {error}"));
     }
     if member.busy {
-        return Some(format!("node {name} is busy: the leader or its own disk cannot keep up with its writes"));
+        return Some(format!("node {name} is busy: its disk or the leader cannot keep up with the write load"));
     }
     (member.takes_writes == Some(false))
         .then(|| format!("node {name} does not accept writes: it cannot reach the leader, or is lagging"))

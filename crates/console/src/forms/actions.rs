@@ -31,7 +31,7 @@ const USER: Subject = Subject::Item("users", name!(User.name));
 
 const NAME: Field = field("name", "Name", Kind::Name, "");
 const QUOTA: Field =
-    field("quota", "Quota", Kind::Name, "Per day, such as 500GB. MAX takes whatever the other pools leave.");
+    field("quota", "Quota", Kind::Name, "Per day, such as 500GB. MAX uses all the quota not assigned to other pools.");
 const SLAVES: Field = field(
     "slaves",
     "Slaves",
@@ -57,7 +57,7 @@ const ONLY_SOURCE: Field = field(
     name!(User.source),
     "Monitors only",
     Kind::NameOrNull,
-    "A source's name. The user then cannot report usage unless a slave is also set.",
+    "A source's name. If set, the user cannot report usage unless a slave is also set.",
 );
 
 pub(crate) const SEAT_RULES: &[Field] = &[
@@ -115,7 +115,7 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: LICENSE,
-        effect: "The license stops counting immediately. You need its file to install it again.",
+        effect: "The license stops counting immediately. To reinstall it, you will need the license file.",
         confirm: Confirm::Name,
         replays: true,
         ..action("remove-license", "Remove license", "Remove", "removeLicense")
@@ -161,7 +161,7 @@ const POOLS: &[Action] = &[
     Action {
         subject: Subject::Pool,
         fields: &[QUOTA, SLAVES, DESCRIPTION],
-        effect: "You will see a preview before saving. A new quota applies to the whole of today.",
+        effect: "You will see a preview before saving. A new quota also applies to today's usage so far.",
         confirm: Confirm::Preview,
         replays: true,
         then: Then::Page("pool"),
@@ -193,7 +193,7 @@ const POOLS: &[Action] = &[
     Action {
         subject: SLAVE,
         fields: &[field(name!(Slave.label), "Label", Kind::Name, "")],
-        effect: "Lists and messages show the slave by its label.",
+        effect: "The label identifies the slave in lists and messages.",
         then: Then::Page("slave"),
         ..action("label-slave", "Label slave", "Label", "editSlave")
     },
@@ -223,7 +223,7 @@ const USAGE: &[Action] = &[Action {
             "short_excerpt",
             "Short excerpt",
             Kind::Flag,
-            "Produces a smaller file, which cannot be checked against later positions.",
+            "Produces a smaller file, which cannot be checked against later signed positions.",
         ),
     ],
     effect: "A signed file with the entitlements and usage of each day. Anyone with the cluster's ca.pem can \
@@ -298,7 +298,7 @@ const CLUSTER: &[Action] = &[
     },
     Action {
         subject: Subject::Cluster,
-        effect: "The cluster adopts the newest rules. Nodes cannot be downgraded afterwards.",
+        effect: "The cluster adopts the newest rules version. Nodes cannot be downgraded afterwards.",
         confirm: Confirm::Name,
         ..action("finalize", "Finalize upgrade", "Finalize upgrade", "upgradeRules")
     },
@@ -307,7 +307,7 @@ const CLUSTER: &[Action] = &[
 const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
-        effect: "You can only grant rights that you have yourself.",
+        effect: "You can grant only rights that you hold.",
         ..action("create-user", "Create user", "New user", "createUser")
     },
     Action {
@@ -320,7 +320,7 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: USER,
         fields: &[PASSWORD],
-        effect: "This revokes the user's logins and lifts their lockouts. API tokens remain valid.",
+        effect: "This signs the user out everywhere and clears their lockouts. API tokens remain valid.",
         then: Then::Page("user"),
         ..action("set-password", "Set password", "Set password", "setPassword")
     },
@@ -402,7 +402,7 @@ const CHANGES_OF_SETTINGS: &[Action] = &[
     Action {
         subject: Subject::Policy,
         fields: &[field("choice", "Choice", Kind::Choice, "")],
-        effect: "A policy selects the behavior where a vendor's product and its documentation differ.",
+        effect: "Policies select the behavior in cases where a vendor's product differs from its documentation.",
         ..action("set-policy", "Set policy", "Change", "setPolicy")
     },
 ];

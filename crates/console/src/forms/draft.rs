@@ -254,11 +254,13 @@ impl<'a> Draft<'a> {
         self.rebase();
         let last = edits::last(self.visit).await;
         let who = last.as_ref().map_or("Somebody", |record| &record.actor);
-        let notice =
-            Notice::new(Tone::Warning, format!("{who} changed this in the meantime, so your change was not applied."));
+        let notice = Notice::new(
+            Tone::Warning,
+            format!("{who} changed this while you were editing. Your change was not saved."),
+        );
         let notice = match fields {
-            [] => notice.more("Review it before you continue."),
-            _ => notice.more("The form now includes that change and your input. Review it and submit it again."),
+            [] => notice.more("Review the change before you continue."),
+            _ => notice.more("That change has been merged with your input. Review the form and submit it again."),
         };
         let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {who}")).block(theirs));
         Ok(match last {

@@ -47,7 +47,7 @@ pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block>
             .to_owned()
     });
     let backups =
-        shrinks(name!(Settings.backup_keep)).then(|| "Older backups are deleted after the next one.".to_owned());
+        shrinks(name!(Settings.backup_keep)).then(|| "Excess backups are deleted after the next backup.".to_owned());
     [zone, records, backups].into_iter().flatten().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
 }
 
@@ -69,7 +69,7 @@ fn changes(visit: &Visit, response: &DryRunChanges) -> Section {
     Section::new("What changes")
         .block(
             Table::new(&["Object", "Property", "Before", "After"], rows)
-                .or("No quotas, seats, features or states change."),
+                .or("No quotas, seats, features or states would change."),
         )
         .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))
 }
@@ -87,7 +87,7 @@ fn replayed(visit: &Visit, replay: &Replay) -> Section {
         ]
     });
     let seats = &replay.seats;
-    Section::new(&format!("If this had applied since {}", replay.from))
+    Section::new(&format!("If this had been in effect since {}", replay.from))
         .block(
             Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows).or("No day would have exceeded a quota."),
         )

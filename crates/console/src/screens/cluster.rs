@@ -11,7 +11,10 @@ use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, sentence};
 use crate::visit::Visit;
 
 const WITHOUT_MAJORITY: &[(&str, &str)] = &[
-    ("Start the nodes that are down. Nothing is lost once a majority is back.", "systemctl start quartermaster"),
+    (
+        "Start the nodes that are down. The cluster resumes without data loss once a majority is up.",
+        "systemctl start quartermaster",
+    ),
     (
         "If they are running, repair the network between their peer ports. Check which peers each node can reach.",
         "quartermaster status --addr URL",

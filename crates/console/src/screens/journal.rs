@@ -147,7 +147,7 @@ fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
     let rule = Section::new("Why").half().block(Block::text(sentence(&why.rule)));
     let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
     let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
-    for (title, lines) in [("It would have passed", &why.would_pass_if), ("Since then", &why.since)] {
+    for (title, lines) in [("It would have succeeded", &why.would_pass_if), ("Since then", &why.since)] {
         // Each line continues the title, and may begin with a name.
         let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));

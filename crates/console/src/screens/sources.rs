@@ -20,7 +20,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         title: "Licenses",
         name: "source-licenses",
         heads: &["License", "Sources", "Grants", "In use", "Expires"],
-        empty: "No licenses from other servers are known.",
+        empty: "No licenses have been found on other servers.",
         sorted_by: "Expires",
         ..List::default()
     };
@@ -44,7 +44,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         let product = Cell::text(words(source.kind.as_str()));
         vec![visit.named("source", &source.name), product, state(source), visit.clock.relative(source.read_at)]
     });
-    let lead = "Licenses and usage reported by other license servers. They grant nothing in this cluster.";
+    let lead = "Licenses and usage reported by other license servers. They grant no entitlements in this cluster.";
     Ok(Page::new("sources", "Sources").lead(lead).section(licenses.await).section(sources.await))
 }
 

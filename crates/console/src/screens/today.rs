@@ -80,7 +80,7 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
     let has_license = licenses.items.iter().any(|license| license.format != "builtin");
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
-        step("Issue a license with a quota of your own.", "quartermaster license issue --quota 100GB", has_license),
+        step("Issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
         step(
             "Or, if you have a license file, trust the public key of its issuer.",
             "quartermaster key trust issuer.pem.pub",
@@ -118,7 +118,7 @@ fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
 
 async fn forecast(visit: &Visit) -> Result<Block> {
     if visit.age.is_some() && !visit.is_historical() {
-        return Ok(Block::Empty("There is no forecast while the cluster cannot accept reports."));
+        return Ok(Block::Empty("The forecast is unavailable while the cluster cannot accept reports."));
     }
     let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
     let rows = forecast.items.iter().take(2 * SHORT_LIST_ROWS).map(|item| {

@@ -171,7 +171,7 @@ pub(super) async fn hours(visit: &Visit) -> Result<Block> {
         let name = |format| visit.clock.zone.format(start, format);
         Bar { names: (name("%Y-%m-%d %H:%M"), name("%a %H:%M")), parts, limit: None }
     });
-    Ok(volume_chart("Volume by hour", &["Reported in the hour"], &bars.collect::<Vec<_>>()))
+    Ok(volume_chart("Volume by hour", &["Reported in that hour"], &bars.collect::<Vec<_>>()))
 }
 
 fn volume_chart(title: &'static str, series: &[&str], bars: &[Bar]) -> Block {

@@ -8,13 +8,13 @@ use quartermaster_types::api::Role;
 
 const DEFINITIONS: [(&str, &str); 19] = [
     ("Used", "Bytes used on that day, and their share of the total."),
-    ("Average", "Bytes per day over the previous 30 days. Days on which the name was not tracked are excluded."),
+    ("Average", "Bytes per day over the previous 30 days. Days without data for this item are excluded."),
     ("Highest", "The highest daily usage in the previous 30 days."),
     ("Change", "Compared with the full day one week earlier."),
     ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
     ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
-    ("Days over", "Closed days within the license's window on which the pool used more than its quota."),
-    ("Warnings", "Closed days within the license's window that count against the slave. Too many cause a violation."),
+    ("Days over", "Completed days in the license's warning window on which the pool exceeded its quota."),
+    ("Warnings", "Days in the license's warning window on which the slave got a warning. Too many cause a violation."),
     ("Slaves", "Slaves that were in the pool at their last report."),
     ("Held", "Seats in use, including borrowed ones, out of the licensed total."),
     ("Waiting", "Clients in the queue for a seat."),
@@ -23,10 +23,10 @@ const DEFINITIONS: [(&str, &str); 19] = [
     ("Peak", "The highest number of seats held at the same time on that day."),
     (
         "True denials",
-        "Requests refused for lack of a seat, workers or a license, and clients that left the queue without one.",
+        "Requests refused for lack of a seat, workers or a license, and clients that left the queue without a seat.",
     ),
     ("Can lose", "How many more voters can fail before the cluster stops accepting writes."),
-    ("Behind by", "The number of records by which this node lags the most up-to-date node."),
+    ("Behind by", "The number of records by which this node is behind the most up-to-date node."),
     ("Last verified backup", "The newest backup that was read back without an error. Browser downloads do not count."),
     ("Runs out", "An estimate based on recent usage. For a license, this is its expiry."),
 ];

@@ -116,7 +116,7 @@ async fn only_what_was_previewed_and_changed_is_saved() {
     let meanwhile = desk.api("PATCH", "pools/web", json!({"slaves": ["other"]})).await;
     assert_eq!(meanwhile["quota_bytes"], 1 << 30);
     let conflict = desk.send(&second, &[]).await;
-    conflict.is(412, "admin changed this in the meantime");
+    conflict.is(412, "admin changed this while you were editing");
     assert_eq!(desk.read("pools/web").await["quota_bytes"], 1 << 30);
     desk.send(&conflict, &[]).await.is(303, "");
     let pool = desk.read("pools/web").await;

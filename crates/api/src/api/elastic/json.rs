@@ -1,4 +1,4 @@
-//! JSON as Elasticsearch writes it: members in their given order, pretty or compact, and filtered by `filter_path`.
+//! JSON as Elasticsearch writes it: members in insertion order, pretty or compact, and filtered by `filter_path`.
 
 use serde_json::Value;
 

@@ -89,7 +89,7 @@ fn gone(why: AsOfError) -> Result {
             ("forgotten", "the cluster did not exist at that time".to_owned(), kept_from)
         }
         AsOfError::Forgotten { kept_from } => {
-            ("forgotten", "the history for that time is no longer retained".to_owned(), kept_from)
+            ("forgotten", "history for that time is no longer retained".to_owned(), kept_from)
         }
         AsOfError::Lost { last_saved, kept_from } => {
             ("lost_by_restore", format!("the history after record {last_saved} was lost in a restore"), kept_from)

@@ -135,7 +135,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         )
         .with(ALLOW, allow),
         BadRequest::NotUtf8 => {
-            describe(bad, "not_utf8", "the path or query is not valid UTF-8", "encode it as percent-encoded UTF-8")
+            describe(bad, "not_utf8", "the path or query is not valid UTF-8", "use percent-encoded UTF-8")
         }
         BadRequest::BadQuery { name, what } => describe(
             bad,

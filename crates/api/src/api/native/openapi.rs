@@ -165,9 +165,9 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listPools", "sort") => {
             ("Return the `limit` pools that have used the largest share of their quota.", word("fullest"))
         }
-        ("listMessages", "sort") => ("Return the `limit` most severe messages, and the total.", word("severity")),
+        ("listMessages", "sort") => ("Return the `limit` most severe messages and the total count.", word("severity")),
         ("listJournal", "from") => {
-            ("The earliest date or time, such as 2026-11-30T23:59. The default zone is the cluster's.", text)
+            ("The earliest date or time, such as 2026-11-30T23:59. The time zone defaults to the cluster's.", text)
         }
         ("listJournal", "to") => ("The latest date or time, inclusive.", text),
         ("listJournal", "object") => {
@@ -180,7 +180,7 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listSlaves", "sort") => {
             let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
             (
-                "Return the first `limit` slaves in this order, and the total. A leading - reverses the order.",
+                "Return the first `limit` slaves in this order and the total count. A leading - reverses the order.",
                 json!({"type": "string", "enum": orders}),
             )
         }
@@ -208,16 +208,16 @@ fn describe(name: &str) -> &'static str {
             what would have allowed the request to succeed."
         }
         "plain" => "Use human-readable text, with object names, rounded volumes and local times.",
-        "limit" => "The maximum number of items. 0 streams all items.",
-        "after" => "Start after this cursor, which is the previous page's `next`.",
+        "limit" => "The maximum number of items. Use 0 to stream all items.",
+        "after" => "Pagination cursor. Pass the previous page's `next`.",
         "all" => "Stream all items.",
         "consistency" => {
             "Either `linearizable` (the default) or `stale`. A stale read returns this node's local state and reports \
              its age in the Quartermaster-Age-Ms header."
         }
-        "slaves_after" => "Start slaves_used_bytes after this GUID, which is the previous response's `slaves_next`.",
+        "slaves_after" => "Pagination cursor for `slaves_used_bytes`. Pass the previous response's `slaves_next`.",
         "search" => "Only items whose name or label contains this text, ignoring case.",
-        "nonce" => "Hex digits to include in the proof. A random value shows that the proof is fresh.",
+        "nonce" => "Hex digits to include in the proof. Use a random value to ensure that the proof is fresh.",
         "before" => "Only records before this sequence number.",
         "wait_ms" => "How long to wait for the next record, in milliseconds (at most 30000).",
         "from" => "The first license day, such as 2026-11-22.",
@@ -227,7 +227,7 @@ fn describe(name: &str) -> &'static str {
         "instead_of" => "In a replay, exclude the installed license with this id.",
         "person" => "List only this user's refusals. Can be repeated.",
         "anonymous" => "Count refusals without naming any users.",
-        "short_excerpt" => "End the journal excerpt as soon as the last day is final.",
+        "short_excerpt" => "End the journal excerpt at the record that finalizes the last day.",
         "to" => "The last license day.",
         "by" => "One of pool, stack, slave, sourcetype, host, source or index.",
         _ => "Only items with this value.",

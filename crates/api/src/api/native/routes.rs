@@ -67,7 +67,7 @@ pub static ROUTES: &[Route] = &[
         .operation("deleteUser", "Delete a user and their tokens")
         .versioned(),
     async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
-        .operation("setPassword", "Set your own password, or another user's with the manage_users right")
+        .operation("setPassword", "Set a password; setting another user's requires the manage_users right")
         .request(one::<schema::NewPassword>()),
     async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
         .operation("unlockUser", "Lift a user's lockouts and reset their failed logins on every node")
@@ -116,7 +116,7 @@ pub static ROUTES: &[Route] = &[
         .operation("deleteRole", "Delete a role that is not in use")
         .versioned(),
     sync_route("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
-        .operation("listTokens", "List your own tokens, or all tokens with the manage_users right")
+        .operation("listTokens", "List your own tokens, or all tokens if you have the manage_users right")
         .response(page::<schema::Token>())
         .query(&["limit", "after", "all", "user", "search"]),
     async_route("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
@@ -159,7 +159,7 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
         .operation(
             "revokeLicense",
-            "Revoke a license permanently, even if it is not installed; series=true revokes all its issues",
+            "Revoke a license permanently, even if it is not installed; series=true revokes all its revisions",
         )
         .query(&["series", "replay"]),
     sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
@@ -252,7 +252,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::SourceDay>())
         .query(&["from", "to", "meter"]),
     sync_route("GET", "/api/v1/source-licenses", VIEW, source::licenses)
-        .operation("listSourceLicenses", "List the distinct licenses of all sources with their usage")
+        .operation("listSourceLicenses", "List the licenses of all sources, deduplicated, with their usage")
         .response(page::<schema::WatchedLicense>())
         .query(&["limit", "after", "all"]),
     sync_route("GET", "/api/v1/messages", VIEW, slave::list_messages)
@@ -288,7 +288,7 @@ pub static ROUTES: &[Route] = &[
         .operation("getAttention", "List the items that need attention, most urgent first, each with a next step")
         .response(one::<schema::Attention>()),
     sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
-        .operation("getForecast", "Forecast when quotas, allowed warnings, seats and licenses will run out")
+        .operation("getForecast", "Forecast quota overruns, violations, seat shortages and license expiry")
         .response(one::<schema::Forecast>()),
     sync_route("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
         .operation("listSeatTypes", "List seat types with their licensed, held, reserved, borrowed and queued counts")
@@ -350,7 +350,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
     sync_route("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
-        .operation("proveSession", "Prove to a vendor's program that your seat is held under its licenses")
+        .operation("proveSession", "Get proof for a vendor's program that the vendor's licenses cover your seat")
         .response(one::<schema::SeatProof>())
         .query(&["nonce"]),
     async_route("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
@@ -366,7 +366,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::SettingsChanges>())
         .response(one::<schema::Settings>()),
     async_route("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
-        .operation("setPolicy", "Set a policy for a case in which a vendor's product and documentation differ")
+        .operation("setPolicy", "Choose the behavior where a vendor's product differs from its documentation")
         .versioned()
         .request(one::<schema::NewChoice>())
         .response(one::<schema::Settings>()),

@@ -1,4 +1,4 @@
-//! Converts a refusal as the journal stores it to its public form: a code, with numbers and names.
+//! Converts a refusal from its stored form in the journal to its public form: a code, with numbers and names.
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::refusal::Refusal;

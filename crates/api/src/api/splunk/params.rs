@@ -1,5 +1,5 @@
 //! The arguments of a request, from the query and the form. A body is read as a form even with a missing or wrong
-//! Content-Type, since real clients send those; only `multipart/` is rejected.
+//! Content-Type, since real clients send such requests; only `multipart/` is rejected.
 
 use bytes::Bytes;
 use hyper::Method;

@@ -22,7 +22,7 @@ const OVER: Column = ("over_bytes", "Bytes used in excess of the quota. Using ex
 const STATUS: Column = (
     "status",
     "open: the day has not ended. provisional: late reports are accepted for three days after it ends. final: no more \
-         reports are accepted. as_closed: the total at the end of the day; any late reports are no longer known.",
+         reports are accepted. as_closed: the total when the day ended; data on late reports is no longer available.",
 );
 const TYPE: Column = ("type", "The type of floating seat.");
 const PEAK_HELD: Column =
@@ -48,12 +48,12 @@ pub(super) static STACKS: Layout = Layout {
     printed: MAX_PRINTED_ROWS,
     columns: &[
         STACK,
-        ("total_bytes", "The sum of the bytes used on all days."),
-        ("peak_day", "The first day with the highest usage."),
-        ("peak_bytes", "Bytes used on that day."),
-        ("quota_bytes", "The quota on that day."),
+        ("total_bytes", "Total bytes used in the period."),
+        ("peak_day", "The day with the highest usage (the earliest, if tied)."),
+        ("peak_bytes", "Bytes used on the peak day."),
+        ("quota_bytes", "The quota on the peak day."),
         ("days_over", "Days on which usage exceeded the quota, even if the warning was reset later."),
-        ("over_bytes", "The total overage on those days. Unused quota on other days does not offset it."),
+        ("over_bytes", "The total overage in the period. Unused quota on other days does not offset it."),
     ],
 };
 
@@ -63,8 +63,8 @@ pub(super) static SEATS: Layout = Layout {
     printed: MAX_PRINTED_ROWS,
     columns: &[
         TYPE,
-        ("peak_day", "The first day with the highest number of seats held."),
-        ("seats", "Number of licensed seats on that day."),
+        ("peak_day", "The day with the most seats held (the earliest, if tied)."),
+        ("seats", "Number of licensed seats on the peak day."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -82,7 +82,7 @@ pub(super) static LICENSES: Layout = Layout {
         ("license", "The license id: the SHA-256 of the signed content. A license has one row for each entitlement."),
         ("label", "The issuer's name for the license."),
         ("owner", "The licensee."),
-        ("of", "The stack, seat type or gauge that the license adds to. Only stacks of the active group are used."),
+        ("of", "The stack, seat type or gauge that the license applies to. Only stacks of the active group are used."),
         ("amount", "The amount that the license grants."),
         ("unit", "The unit of the amount."),
         ("from", "The time (UTC) from which the license was valid: installed, started, and signed by a trusted key."),
@@ -104,7 +104,7 @@ pub(super) static CORRECTIONS: Layout = Layout {
         (
             "recorded",
             "The quota shown in the other tables. Before rules version 7, a license did not count on the day it \
-             expired, and a day that was closed or reported late was given the quota in effect at that later time.",
+             expired, and a day that was closed or reported late used the quota in effect when it was processed.",
         ),
         ("licensed", "The amount that the licenses allowed for the day."),
         ("over", "Usage in excess of the licensed amount."),
@@ -206,7 +206,7 @@ pub(super) static ACCOUNT_DAYS: Layout = Layout {
     columns: &[
         DAY,
         ("seats", "Number of licensed accounts for the day. Days without an account license have no row."),
-        ("soft_seats", "Number of accounts that the licenses allowed beyond the licensed number."),
+        ("soft_seats", "Number of extra accounts tolerated above the licensed number."),
         (
             "peak_accounts",
             "Peak number of enabled accounts, whether or not they logged in. Slave accounts and accounts that can manage \

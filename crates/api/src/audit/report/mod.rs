@@ -284,8 +284,8 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
             if matters && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
         {
             Some(format!(
-                "Record {seq}: at {}, the cluster was restored to its state as of {now}. Everything in between is \
-                     missing, except usage that was sent again.",
+                "Record {seq}: at {}, the cluster was restored to its state as of {now}. All changes between those \
+                 times were lost, except for usage that was resent.",
                 restored.now
             ))
         }

@@ -66,8 +66,7 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     let mut notes = Vec::new();
     let with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
     if let Some(day) = with(Status::Provisional).chain(with(Status::Open)).next() {
-        notes
-            .push(format!("Usage from {day} on is not final, because late reports are still accepted for those days."));
+        notes.push(format!("Usage from {day} onward is not final, because those days still accept late reports."));
     }
     if let Some(day) = with(Status::AsClosed).next_back() {
         notes.push(format!(

@@ -68,7 +68,7 @@ impl Table {
     pub(super) fn note(&self) -> Option<String> {
         let (file, left_out) = (self.layout.file, self.left_out);
         (left_out > 0)
-            .then(|| format!("{file} is full, so its last {left_out} rows were omitted. Use a shorter period."))
+            .then(|| format!("{file} is too large, so its last {left_out} rows were omitted. Use a shorter period."))
     }
 }
 

@@ -53,7 +53,7 @@ impl Verified {
         let seq = position.seq;
         if !(start..=end).contains(&seq) {
             return Err(invalid(format!(
-                "the position is at record {seq}, but the report covers only records {start} to {end}"
+                "the signed position refers to record {seq}, but the report covers only records {start} to {end}"
             )));
         }
         position.compare(self.heads.get(&seq).map(|audit| Found { audit: *audit, digest: None }))

@@ -1,5 +1,5 @@
-//! Explains a journal record: the rule that decided it, the relevant state at that time, what would have made it pass,
-//! and what has happened since.
+//! Explains a journal record: the rule that decided it, the relevant state at that time, what would have made it
+//! succeed, and what has happened since.
 //!
 //! The rule and the [`Subject`]s come from the record alone. The historical state then provides a table for each subject.
 
@@ -158,7 +158,7 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
             subjects
         }
         Outcome::Repeated { seq } => {
-            explanation.rule = format!("A repeated request is applied only once. Record {seq} has its result.");
+            explanation.rule = format!("A repeated request is applied only once. Its result is in record {seq}.");
             explanation.number("repeats", *seq);
             Vec::new()
         }

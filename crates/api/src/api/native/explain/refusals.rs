@@ -1,6 +1,6 @@
-//! The explanation of each refusal: its rule, the conditions under which the request would have passed, and its subjects.
+//! Explains each refusal: its rule, its subjects, and the conditions under which the request would have succeeded.
 //!
-//! Each condition starts with "if" and follows "It would have passed". Messages and hints are in `refusal_messages`.
+//! Each condition starts with "if" and follows "It would have succeeded". Messages and hints are in `refusal_messages`.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -58,8 +58,8 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Nodes],
         ),
         Refusal::CredentialStale => because(
-            "A credential must still be valid when its request is decided.",
-            [format!("if {actor} had logged in again, with an enabled account.")],
+            "Credentials must still be valid when the request is processed.",
+            [format!("if {actor} had logged in again and the account had been enabled.")],
             [User(actor.clone())],
         ),
         Refusal::NotAllowed { needs: right } => because(
@@ -73,17 +73,17 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::IdempotencyMismatch { .. } => because(
-            "An idempotency key is bound to one request for a day.",
+            "An idempotency key cannot be reused for a different request within a day.",
             ["if the request had used a new key.".to_owned()],
             [],
         ),
         Refusal::BadName { what, .. } => because(
-            "Names and descriptions are limited in length and in the characters that they can contain.",
+            "Names and descriptions have a maximum length and cannot contain certain characters.",
             [format!("if the {what} had been valid.")],
             [],
         ),
         Refusal::OutOfRange { what, least, most, .. } => because(
-            "Each number must be within its range.",
+            "Numeric values must be within the allowed range.",
             [format!("if the value of {what} had been between {least} and {most}.")],
             [],
         ),
@@ -129,7 +129,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::BadStack { stack, .. } => because(
             "A stack belongs to one group.",
-            [format!("if the license had named the group of stack {stack}.")],
+            [format!("if the license had specified the group that stack {stack} belongs to.")],
             [Stacks],
         ),
         Refusal::TrialUsed => {
@@ -146,8 +146,8 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses],
         ),
         Refusal::LicenseSuperseded { newest, .. } => because(
-            "An older issue of a license cannot replace a newer one.",
-            [format!("if the license had been issue {newest} or later.")],
+            "An older revision of a license cannot replace a newer one.",
+            [format!("if the license had been issue number {newest} or later.")],
             [Licenses],
         ),
         Refusal::OtherCluster { cluster, .. } => because(
@@ -174,7 +174,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses],
         ),
         Refusal::SignedBasicRefused => because(
-            "A policy decides whether signed licenses of type basic are accepted.",
+            "A policy determines whether signed licenses of type basic are accepted.",
             ["if the policy elastic_signed_basic had been set to accept.".to_owned()],
             [Licenses],
         ),
@@ -214,7 +214,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Pool(pool.clone()), Slave(slave.clone())],
         ),
         Refusal::NoSuchSlave { slave } => because(
-            "A slave is known from its first report until it is forgotten.",
+            "A slave exists only after it has sent a report, and until it is forgotten.",
             [format!("if slave {slave} had reported before.")],
             [],
         ),
@@ -248,7 +248,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::NoSuchUserGroup { group } => missing("user group", group, [UserGroups]),
         Refusal::NoSuchToken { id } => missing("token", id, []),
         Refusal::NoAccountSeat { seats, .. } => because(
-            "The number of accounts cannot exceed the licensed seats.",
+            "The number of accounts cannot exceed the number of licensed seats.",
             [
                 "if the licenses had provided a seat for each account.".to_owned(),
                 format!("if enough accounts had been disabled to stay within {seats}."),
@@ -257,7 +257,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::AdminResetUsed => because(
             "An administrator reset request can be used only once.",
-            ["if a new request had been used.".to_owned()],
+            ["if a new reset request had been used.".to_owned()],
             [],
         ),
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
@@ -273,12 +273,12 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Nodes],
         ),
         Refusal::NoSuchSeatType { .. } => because(
-            "Seats come from licenses.",
+            "A seat type exists only if a license provides it.",
             ["if a license for that seat type had been installed.".to_owned()],
             [SeatTypes],
         ),
         Refusal::SeatTypeExpired { seat_type, .. } => because(
-            "Only valid licenses with a trusted key provide seats.",
+            "Only valid licenses signed with a trusted key provide seats.",
             [format!("if a license for {seat_type} had been valid.")],
             [Seats(seat_type.clone(), Whose::All)],
         ),
@@ -291,8 +291,8 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SeatNotAllowed { seat_type, user } => because(
-            "A seat type's allow and deny lists decide who can take a seat; deny takes precedence.",
-            [format!("if the allow and deny lists of {seat_type} had admitted {user}, by name or by group.")],
+            "A seat type's allow and deny lists determine who can take a seat; deny takes precedence.",
+            [format!("if the allow and deny lists of {seat_type} had permitted {user}, directly or through a group.")],
             [Seats(seat_type.clone(), Whose::User(user.clone())), User(user.clone())],
         ),
         Refusal::SeatsPerUser { seat_type, user, limit } => because(
@@ -340,18 +340,18 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [],
         ),
         Refusal::NameTaken { what, name } => because(
-            "A new object needs a unique name.",
+            "A new object must have a unique name.",
             [format!("if there had been no {what} {}.", truncate(name))],
             [],
         ),
         Refusal::SeatTokenOnly { id } => because(
             "A seat's token cannot create credentials or access other seats.",
-            [format!("if {actor} had used a password, a login or an API token.")],
+            [format!("if {actor} had used a password, a login token or an API token.")],
             [Seat(*id)],
         ),
         Refusal::RestrictedToken => because(
             "A restricted token cannot create credentials.",
-            [format!("if {actor} had used a password, a login or an unrestricted token.")],
+            [format!("if {actor} had used a password, a login token or an unrestricted API token.")],
             [],
         ),
         Refusal::SeatNotGranted { id } => because(
@@ -405,7 +405,7 @@ fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let mut conditions =
         Vec::from_iter((free > 0).then(|| format!("if the pool had requested at most {}.", volume(free))));
     let lacking = volume(asked.saturating_sub(free));
-    conditions.push(format!("if {lacking} more had been free in the stack (add a license or shrink other pools)."));
+    conditions.push(format!("if another {lacking} had been free in the stack (add a license or shrink other pools)."));
     because("The quotas of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }
 
@@ -429,6 +429,6 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
         conditions.push(format!("if {actor} had been given a higher priority than the waiting clients."));
     }
     conditions.push(format!("if {actor} had asked to wait in the queue."));
-    let rule = "Held seats cannot exceed the licensed number. Reservations and the queue come first.";
+    let rule = "Seats in use cannot exceed the licensed number. Reservations and queued clients take precedence.";
     because(rule, conditions, [Seats(seat_type.clone(), Whose::All)])
 }

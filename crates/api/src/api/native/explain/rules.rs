@@ -13,15 +13,15 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::CloseDay => "At the end of a license day, each pool and stack that is over its quota gets a warning.",
         Kind::InitCluster => "A cluster is created once, with one node and one administrator.",
         Kind::ChangeSettings | Kind::SetPolicy => "Users who manage the cluster can change its settings.",
-        Kind::AdoptRules => "A new rules version applies from the record that adopts it.",
+        Kind::AdoptRules => "A new rules version takes effect at the record that adopts it.",
         Kind::TrustKey | Kind::DistrustKey => "A signed license is valid only while its issuer's key is trusted.",
-        Kind::InstallLicense => "A license signed by a trusted key is valid from its start until it expires.",
-        Kind::ReplaceLicense => "This product has one license at a time, so a new license replaces the old one.",
+        Kind::InstallLicense => "A license signed by a trusted key is valid from its start date until it expires.",
+        Kind::ReplaceLicense => "This product allows only one license at a time, so a new one replaces the old one.",
         Kind::RemoveLicense => "A removed license stops counting immediately.",
         Kind::RevokeLicense => "A revoked license stops counting, and can never be installed again.",
-        Kind::GrantBuiltin | Kind::StartGrant => "A built-in license needs no issuer; a trial is granted once.",
-        Kind::StartLicense | Kind::ExpireLicense => "A license is valid from its start until it expires.",
-        Kind::ActivateGroup => "One license group is active, and usage is counted in its pools.",
+        Kind::GrantBuiltin | Kind::StartGrant => "A built-in license needs no issuer; a trial is granted only once.",
+        Kind::StartLicense | Kind::ExpireLicense => "A license is valid from its start date until it expires.",
+        Kind::ActivateGroup => "Only one license group is active at a time, and usage counts against its pools.",
         Kind::CreatePool | Kind::EditPool => "The quotas of a stack's pools cannot exceed the stack's quota.",
         Kind::DeletePool => "When a pool is deleted, its quota returns to the stack, but its usage still counts.",
         Kind::ReportUsage => {
@@ -29,34 +29,32 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         }
         Kind::MoveSlaves => "Moved slaves are removed from their previous pools in the same step.",
         Kind::DescribeSource | Kind::ReadSource => {
-            "A source records what another license server reported. It grants nothing."
+            "A source only mirrors another license server's data and grants no entitlements."
         }
         Kind::CountRefusals => {
-            "When an account is refused many times in one day, the refusals are recorded as a single count."
+            "If many of an account's requests are refused in one day, only their number is recorded."
         }
-        Kind::ForgetSource => "Users who edit pools can forget a source.",
-        Kind::EditSlave => "Users who edit pools can label a slave.",
+        Kind::ForgetSource => "Users who can edit pools may forget a source.",
+        Kind::EditSlave => "Users who can edit pools may label a slave.",
         Kind::ForgetSlave => "A slave without usage on the current day can be forgotten.",
-        Kind::CreateUser | Kind::EditUser => {
-            "Users who manage users can grant only the rights that they have themselves."
-        }
+        Kind::CreateUser | Kind::EditUser => "User administrators can grant only rights that they hold.",
         Kind::ChangePassword => {
             "Users can change their own password. Changing another user's password requires the `manage_users` right."
         }
-        Kind::DeleteUser => "A deleted user's tokens are revoked with the account.",
-        Kind::PutRole => "Users who manage users can give a role only the rights that they have themselves.",
+        Kind::DeleteUser => "Deleting a user also revokes their tokens.",
+        Kind::PutRole => "User administrators can add only rights that they hold to a role.",
         Kind::DeleteRole => "A role that is not in use can be deleted.",
         Kind::PutUserGroup | Kind::EditUserGroup | Kind::DeleteUserGroup => "The members of a group inherit its roles.",
         Kind::CreateToken | Kind::RevokeToken => "A token has its user's rights until it expires or is revoked.",
         Kind::RecordTokenUse => "The use of a token is recorded at most once an hour.",
-        Kind::LockOut => "Too many failed logins lock a user out from that address for a while.",
-        Kind::UnlockUser => "Users who manage users can lift a user's lockouts.",
-        Kind::ResetAdmin => "Anyone with the key of the cluster's CA can reset an administrator.",
+        Kind::LockOut => "Too many failed logins from one address temporarily lock the user out from there.",
+        Kind::UnlockUser => "User administrators can unlock a user.",
+        Kind::ResetAdmin => "Anyone with the cluster's CA key can reset an administrator.",
         Kind::CreateTicket | Kind::RevokeTicket | Kind::JoinNode => {
-            "A node joins with a ticket, which can be used once."
+            "A node needs a single-use ticket to join the cluster."
         }
-        Kind::UpdateNode => "A member that gets new addresses keeps its id and its data.",
-        Kind::RemoveNode => "A node is removed permanently, and its id is never used again.",
+        Kind::UpdateNode => "A member keeps its id and data when its addresses change.",
+        Kind::RemoveNode => "Removing a node is permanent, and its id is never reused.",
         Kind::Mark => "All nodes compare their state when they reach a marker record.",
         Kind::TakeSeat => {
             "A seat is granted if one is free and the rules allow it; otherwise the client can wait in the queue."
@@ -65,13 +63,13 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::ClaimSeat => "A seat's holder can request a new token for it.",
         Kind::ReturnSeat => "A holder can return a seat or leave the queue.",
         Kind::ReleaseSeat => "Users who manage seats can release another user's seat.",
-        Kind::BorrowSeat => "A seat can be borrowed within its type's limits, and then needs no heartbeats.",
+        Kind::BorrowSeat => "Seat types limit borrowing. A borrowed seat needs no heartbeats.",
         Kind::ReserveSeats => "Reserved seats are kept for their user or group.",
-        Kind::SetSeatRules => "Users who manage seats decide who can take seats of a type, and how many.",
+        Kind::SetSeatRules => "Users who manage seats control who can take each type of seat, and how many.",
         Kind::GrantSeats => "Free seats go to queued clients by priority, then in order of arrival.",
         Kind::ExtendSeats => "An outage does not end sessions or queue entries.",
         Kind::ExpireSeats => "A session or queue entry ends when its lease expires.",
-        Kind::SubmitJob | Kind::CancelJob | Kind::EndJob => "A session runs as many jobs at once as it has workers.",
+        Kind::SubmitJob | Kind::CancelJob | Kind::EndJob => "A session can run one job per worker at a time.",
         Kind::CloseSession => "A closed session ends when its jobs have finished.",
         Kind::SetTime => "An administrator can set cluster time from the clocks of a majority of nodes.",
         Kind::Backup => "The cluster records its backups and their outcomes.",
@@ -87,12 +85,12 @@ pub(super) fn of_report(refusal: &ReportRefusal) -> String {
         ReportRefusal::EpochClosed => "had arrived before its epoch was closed",
         ReportRefusal::TimeRequired => "had included a sequence number, or a time within the last hour",
         ReportRefusal::Unidentified => "had included a sequence number or a report id",
-        ReportRefusal::Overflow => "had contained fewer bytes",
-        ReportRefusal::NotYourSlave => "had come from an account that may report for its slave",
+        ReportRefusal::Overflow => "had not overflowed the byte counters",
+        ReportRefusal::NotYourSlave => "had come from an account authorized to report for that slave",
         ReportRefusal::TooManyReportIds => "had used a sequence number instead of a report id",
-        ReportRefusal::TooManyBytes => "had been within the daily limits of its slave and its account",
+        ReportRefusal::TooManyBytes => "had been within the daily limits for its slave and account",
         ReportRefusal::TooManySlaves => "had come from a known slave",
         ReportRefusal::Malformed => "had contained a valid GUID, rows and levels",
     };
-    format!("if a refused report {condition}.")
+    format!("if the rejected report {condition}.")
 }

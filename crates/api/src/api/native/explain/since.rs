@@ -145,7 +145,7 @@ impl Watch<'_> {
                 format!("{actor} created pool {name} with a quota of {}", quota(new))
             }
             Event::PoolEdited { name, quota: new, .. } if self.pools.contains(name) || is_subject() => {
-                format!("{actor} edited pool {name}, which then had a quota of {}", quota(new))
+                format!("{actor} edited pool {name}; its quota was {} afterwards", quota(new))
             }
             Event::PoolDeleted { name } if self.pools.contains(name) || is_subject() => {
                 format!("{actor} deleted pool {name}")

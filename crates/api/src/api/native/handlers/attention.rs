@@ -93,9 +93,9 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
     let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
     for (user, limit) in limited.by_ref().take(MAX_PER_KIND) {
-        let step = "check the user's requests; disable the user if the password was stolen, or fix the client \
-             and unlock the user";
-        let found = warning(format!("user {user} has reached its daily limit for {}", limit.what()));
+        let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
+             fix the client and unlock the account";
+        let found = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
         items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
     }
     if let rest @ 1.. = limited.count() {
@@ -188,9 +188,9 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             }
             Basis::NoSeats { waiting, .. } => {
                 let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-                (severity, Topic::Seats, "no_seat_free", "release an unused seat, or license more seats", &*queue)
+                (severity, Topic::Seats, "no_seat_free", "release an unused seat, or buy more seats", &*queue)
             }
-            Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "license more seats soon", &*queue),
+            Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "buy more seats soon", &*queue),
             Basis::License(_) => continue,
         };
         let found = forecast::item(found, state.now);

@@ -66,7 +66,7 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
     tokio::spawn(async move {
         if let Err(error) = send(&replica, signed.parts, &sender).await {
-            tracing::warn!(%error, "cannot send the whole true-up report");
+            tracing::warn!(%error, "failed to finish sending the true-up report");
             drop(sender.send(Err(std::io::Error::other(error))).await);
         }
     });

@@ -76,7 +76,7 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     tokio::task::spawn_blocking(move || {
         let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
         if let Err(error) = write(&head, files.dir(), &sign, sender) {
-            tracing::warn!(%error, "cannot send the whole backup");
+            tracing::warn!(%error, "failed to finish sending the backup");
             // The error closes the connection, so that the client knows that the backup is incomplete.
             drop(chunks.blocking_send(Err(error)));
         }

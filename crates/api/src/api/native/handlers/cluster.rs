@@ -268,7 +268,7 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
     let reply = call.submit(command, &body).await?;
     let Outcome::Done(events) = &reply.outcome else {
-        return Err(Unavailable::NotServing("unexpected outcome of creating a ticket".to_owned()).into());
+        return Err(Unavailable::NotServing("unexpected result while creating a ticket".to_owned()).into());
     };
     let made = events.iter().find_map(|event| match event {
         Event::TicketCreated { ticket } => Some(ticket),

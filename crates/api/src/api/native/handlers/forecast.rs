@@ -1,4 +1,4 @@
-//! `GET /forecast`: describes in sentences when quotas, seats and licenses will run out.
+//! `GET /forecast`: describes in plain language when quotas, seats and licenses will run out.
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;

@@ -36,7 +36,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     if from > to || to.0 - from.0 >= MAX_DAYS {
-        return Err(bad("from", "must be between 0 and 400 days before the last day"));
+        return Err(bad("from", "must be between 0 and 400 days before `to`"));
     }
     let limit = limit(call, MAX_NAMES)?;
     let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {

@@ -85,7 +85,7 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     }
     if replay.notes.is_empty() {
         replay.notes.push(
-            "The change makes no difference to today's quotas and seats, or to the pools that usage counts against."
+            "The change makes no difference to today's quotas and seats, or to which pools usage counts against."
                 .to_owned(),
         );
     }
@@ -122,13 +122,13 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
         notes.push(format!("The change affects {} pools and stacks; {MAX_METERS} are listed.", replayed.meters.len()));
     }
     if replayed.unpooled_bytes > 0 {
-        notes.push(format!("{} more would have come from slaves without a pool.", human(replayed.unpooled_bytes)));
+        notes.push(format!("Another {} of usage would not have belonged to any pool.", human(replayed.unpooled_bytes)));
     }
     let (old, new) = (&before.state.pools, &after.pools);
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
         notes.push(format!(
-            "Per-slave usage is unavailable for {days}, so that usage stays in its original pool when a slave is moved."
+            "Per-slave usage is unavailable for {days}, so moving a slave does not affect the replay of that period."
         ));
     }
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
@@ -151,7 +151,7 @@ fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
         return;
     }
     if refused > MAX_LISTED_REFUSALS as u64 {
-        replay.notes.push(format!("The newest {MAX_LISTED_REFUSALS} are listed."));
+        replay.notes.push(format!("Only the latest {MAX_LISTED_REFUSALS} requests are listed."));
     }
     replay.seats.extend(replayed.refused.iter().map(|refused| ReplayedSeat {
         day: refused.day.into(),

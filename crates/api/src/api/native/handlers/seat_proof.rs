@@ -1,4 +1,4 @@
-//! Issues signed proofs that a seat is held under a vendor's licenses.
+//! Issues signed proofs that a held seat is covered by a vendor's licenses.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

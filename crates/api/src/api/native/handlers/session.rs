@@ -207,8 +207,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 fn wait_time(wait_ms: u64) -> Result<Duration> {
     if wait_ms > MAX_WAIT_MS {
         return Err(bad_body(format!(
-            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request, and you will keep your place \
-             in the queue"
+            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request (you keep your queue position)"
         )));
     }
     Ok(Duration::from_millis(wait_ms))

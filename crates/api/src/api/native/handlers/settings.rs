@@ -1,4 +1,4 @@
-//! The cluster's settings, and the choices for its policies.
+//! Handlers for the cluster's settings and policies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -36,7 +36,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     let description = match (&report.licenses, &report.meters, report.problem) {
         (Some(licenses), Some(meters), _) => Some(description(licenses, meters)),
         (None, None, Some(_)) => None,
-        _ => return Err(bad_body("a reading must have either both licenses and meters, or a problem")),
+        _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
     };
     upgraded(call)?;
     if let Some(refusal) = refuse_other_source(call).await? {

@@ -78,7 +78,7 @@ fn of_meters(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = R
 
 fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
     let found = if is_silent(source, now) {
-        let text = format!("no agent has reported on it for {}", span(source.tried, now));
+        let text = format!("no agent has sent a reading for {}", span(source.tried, now));
         about(name, Severity::Warn, "source_silent", &text, "start its agent, or forget the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
         let text = format!("the agent cannot read it ({})", source.problem.replace('_', " "));

@@ -60,7 +60,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
 /// until a backup contains them, and resends them to a cluster that was restored without them.
 async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nodes: &str) -> Result {
     let interval_ms = call.view().state.settings.report_interval_ms;
-    // An agent sends an empty request to check whether the cluster was restored, which a stale node could miss.
+    // An agent sends an empty request to check whether the cluster was restored, and stale state might not show that.
     let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
     let response = submit(call, reports, body, |results, next| {
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
@@ -169,7 +169,7 @@ pub(super) async fn submit<T>(
         state.slaves.prefetch_reporters(&counted);
     }
     let mut results = Vec::with_capacity(counted.len());
-    // Most reports in a request share their status and pool, so look these up once per run.
+    // Consecutive reports usually have the same status and pool, so look these up once per group.
     for uniform in
         counted.chunk_by(|one, next| discriminant(&one.status) == discriminant(&next.status) && one.pool == next.pool)
     {
@@ -229,7 +229,7 @@ fn disabled_features(state: &State) -> BTreeMap<String, bool> {
     off.map(|(name, _)| (name.to_string(), false)).collect()
 }
 
-/// Updates the metrics for a run of reports with the same status and pool.
+/// Updates the metrics for consecutive reports with the same status and pool.
 fn count(uniform: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMetrics) {
     let (status, _, _) = report_status(&uniform[0].status);
     metrics.record_reports(status, uniform.len());

@@ -143,7 +143,7 @@ impl Lines {
 
     async fn send(&self, text: Vec<u8>) {
         if self.results.send(Ok(text.into())).await.is_err() {
-            tracing::debug!(request = self.call.head.id_text(), "the client of a usage stream disconnected");
+            tracing::debug!(request = self.call.head.id_text(), "the client disconnected during a usage stream");
         }
     }
 

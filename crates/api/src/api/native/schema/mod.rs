@@ -24,7 +24,7 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     if body.trim_ascii_start().starts_with(b"[") {
         // serde would accept an array as an object whose fields are all optional
-        return Err(BadRequest::BadBody { what: "a JSON object is required, not an array".to_owned() });
+        return Err(BadRequest::BadBody { what: "expected a JSON object, found an array".to_owned() });
     }
     serde_json::from_slice(body).map_err(|error| {
         let what = match error.classify() {
@@ -39,7 +39,7 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
 
 /// A text that is no time.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a time with its zone, such as 2026-11-22T05:00:00Z")]
+#[error("{0:?} is not a timestamp with a time zone, such as 2026-11-22T05:00:00Z")]
 pub struct TimeError(String);
 
 /// Parses an RFC 3339 time with any offset. Times before 1970 become 1970.

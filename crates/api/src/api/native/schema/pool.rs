@@ -1,4 +1,4 @@
-//! The response for a slave, in a form that is cheap to serialize.
+//! The API representation of a slave, in a form that is cheap to serialize.
 
 use std::collections::BTreeMap;
 
