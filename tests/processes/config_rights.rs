@@ -70,7 +70,7 @@ fn a_plan_that_locks_out_its_caller_or_leaves_no_administrator_changes_nothing()
 fn the_caller_may_disable_its_own_account_as_the_last_step() {
     let cluster = with_ci();
     let text = "users.ci.disabled = true\nusers.zoe.roles = ['viewer']\npools.web.quota = '1GB'";
-    expect(&apply_as_ci(&cluster, text, &[]), 0, "your own account loses these rights");
+    expect(&apply_as_ci(&cluster, text, &[]), 0, "your own account will lose these permissions");
     expect(&apply(&cluster, text, &["--check"]), 0, "nothing to change");
 }
 

@@ -136,7 +136,7 @@ fn login_prints_its_token_without_a_writable_home() {
     for home in [&cluster.path("password"), Path::new("")] {
         let output = run(home, &login(&cluster));
         assert!(output.status.success() && output.stdout.starts_with(b"qm_"), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("not stored"), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("not saved"), "{output:?}");
     }
 }
 

@@ -44,7 +44,7 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
     fs::remove_dir_all(trio.setup("")).expect("removed");
     fs::remove_file(&trio.nodes[0].log).expect("removed");
     trio.nodes[0].start();
-    logs(&trio.nodes[0], "has not started with an empty disk");
+    logs(&trio.nodes[0], "has not yet reported an empty disk");
     trio.start();
     logs(&trio.nodes[0], "there is no CA");
     wait_for("the others serve", || trio.nodes[1].ready());
@@ -95,7 +95,7 @@ fn wrong_flags_and_foreign_files_are_refused() {
         (5, "127.0.0.1,127.0.0.2:8090", "not a host name"),
         (5, "127.0.0.1,../a", "not a host name"),
         (5, "127.0.0.1,,", "not a host name"),
-        (1, &inside, "outside of --data-dir"),
+        (1, &inside, "outside --data-dir"),
     ] {
         let good = std::mem::replace(&mut node.arguments[at], value.to_owned());
         is_refused(node, words);

@@ -112,7 +112,7 @@ fn a_distrusted_or_damaged_key_is_reported_and_kept() {
     let cluster = Cluster::start(1);
     let key = issue(&cluster, "home", "--seats sim=4")["key"]["id"].clone();
     assert!(cluster.cli(&["key", "distrust", key.as_str().unwrap(), "--yes"]).status.success());
-    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 6, "has been distrusted");
+    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 6, "is no longer trusted");
 
     let file = cluster.path("home").join(KEY);
     fs::write(&file, "not a key").unwrap();

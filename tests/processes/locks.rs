@@ -134,7 +134,7 @@ fn the_operator_key_alone_can_reset_the_administrator() {
     restart(&mut cluster, 2);
     wait_for("the copy is refused", || {
         let log = cluster.nodes[2].log_text();
-        if log.contains("was already used; create a new one") { Ok(()) } else { Err(log) }
+        if log.contains("has already been used; create a new one") { Ok(()) } else { Err(log) }
     });
     assert_eq!(resets(&cluster, 0, &token), json!(["done", "refused"]), "its tokens are still good");
 }

@@ -52,7 +52,7 @@ fn probe(node: &Node, check: &str) -> bool {
 fn nodes_wait_for_all_and_then_form_one_cluster() {
     let mut trio = prepared();
     trio.nodes[..2].iter_mut().for_each(Node::start);
-    logs(&trio.nodes[0], &format!("{} has not confirmed that it is empty", trio.nodes[2].peer));
+    logs(&trio.nodes[0], &format!("{} has not confirmed that its disk is empty", trio.nodes[2].peer));
     assert!(probe(&trio.nodes[0], "livez") && !probe(&trio.nodes[0], "readyz"));
     assert!(trio.nodes[1].stop().success());
     trio.start();
@@ -95,9 +95,9 @@ fn two_empty_disks_do_not_bootstrap_while_the_third_node_is_down() {
     trio.kill();
     trio.nodes[..2].iter_mut().for_each(lose_disk);
     trio.nodes[..2].iter_mut().for_each(Node::start);
-    logs(&trio.nodes[0], &format!("{} has not confirmed that it is empty", trio.nodes[2].peer));
+    logs(&trio.nodes[0], &format!("{} has not confirmed that its disk is empty", trio.nodes[2].peer));
     trio.start();
-    logs(&trio.nodes[0], "has the cluster's data");
+    logs(&trio.nodes[0], "already has cluster data");
     assert!(trio.nodes[..2].iter().all(|node| !node.data.join("node.toml").exists()));
 }
 

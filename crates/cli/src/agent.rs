@@ -50,10 +50,10 @@ struct Run {
     /// File, directory or quoted glob pattern to measure (repeatable)
     #[arg(long, value_name = "PATH")]
     watch: Vec<PathBuf>,
-    /// Sourcetype of the files in --watch
+    /// Sourcetype of the files given to --watch
     #[arg(long, value_name = "NAME", requires = "watch")]
     sourcetype: Option<String>,
-    /// Measure once, and exit when the cluster has counted everything
+    /// Measure once, and exit when the cluster has acknowledged all reports
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -69,8 +69,8 @@ const STATUS: [Field; 10] = [
     ("Bytes waiting", "/pending_bytes", Kind::Bytes),
     ("Bytes counted", "/counted_bytes", Kind::Bytes),
     ("Bytes set aside", "/set_aside_bytes", Kind::Bytes),
-    ("Reports kept for a restore", "/kept_reports", Kind::Plain),
-    ("Bytes kept for a restore", "/kept_bytes", Kind::Bytes),
+    ("Reports retained for resending", "/kept_reports", Kind::Plain),
+    ("Bytes retained for resending", "/kept_bytes", Kind::Bytes),
 ];
 
 impl AgentCommand {

@@ -1,4 +1,4 @@
-//! `backup`: saves the cluster's entire state in one file, and verifies such files.
+//! `backup`: saves the cluster's entire state to a single file, and verifies backup files.
 
 use std::fs;
 use std::io::{self, BufReader};
@@ -45,7 +45,7 @@ pub(super) enum BackupCommand {
 pub(super) struct Save {
     /// Output file; it contains password hashes and licenses, and is readable only by you
     file: PathBuf,
-    /// Back up the node's own state, even if the node is behind or the cluster has no quorum
+    /// Back up the node's local state, even if the node is behind or the cluster has no quorum
     #[arg(long)]
     stale: bool,
 }

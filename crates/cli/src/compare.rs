@@ -83,7 +83,7 @@ async fn position(client: &Client, member: &Member) -> Result<u64, String> {
     let answer = if is_up(member) { Ok(asked.await) } else { tokio::time::timeout(DOWN_TIMEOUT, asked).await };
     match answer {
         Ok(Ok(digest)) => Ok(digest.seq),
-        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("does not respond".to_owned()),
+        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("not responding".to_owned()),
         Ok(Err(error)) => Err(format!("could not be checked: {error}")),
     }
 }

@@ -22,7 +22,7 @@ const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Client options")]
 pub(super) struct ClientOptions {
-    /// Nodes of the cluster; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
+    /// Node addresses; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
     #[arg(long, global = true, env = "QUARTERMASTER_ADDR", value_name = "URL[,URL…]", value_delimiter = ',')]
     addr: Vec<String>,
     /// PEM file with the CA certificate used to verify the nodes [default: the system's trusted CAs]
@@ -46,7 +46,7 @@ pub(super) struct ClientOptions {
     /// Total time to keep trying, such as 500ms, 15s or 2m
     #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = warnings::parse_duration, default_value = "15s")]
     timeout: Duration,
-    /// Reason for the change, such as "order 4711"; the journal records it
+    /// Reason for the change, such as "order 4711"; it is recorded in the journal
     #[arg(long, global = true, value_name = "TEXT")]
     reason: Option<String>,
     /// Show what a change would do, without applying it
@@ -146,7 +146,7 @@ impl ClientOptions {
     fn explain_credentials(&self, failure: Failure) -> Failure {
         if let Some(file) = &self.token_file {
             let file = file.display();
-            return failure.hint(format!("the token in {file} is wrong, has expired or was revoked: create a new one"));
+            return failure.hint(format!("the token in {file} is invalid, expired or revoked: create a new one"));
         }
         match (&self.stored, &self.user) {
             (Some((name, stored)), _) if self.uses_stored_token() => {

@@ -234,7 +234,7 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     } else if find(AttemptKind::CertificateUntrusted).is_some() {
         return (Some(Cause::Untrusted), "specify the cluster's CA with --ca ca.pem or QUARTERMASTER_CA".to_owned());
     } else if let Some(attempt) = find(AttemptKind::NotTls) {
-        format!("that port speaks plain HTTP: use --addr {}", attempt.node.replacen("https://", "http://", 1))
+        format!("that port serves plain HTTP: use --addr {}", attempt.node.replacen("https://", "http://", 1))
     } else if let Some(attempt) = tried.iter().find(has_web_port) {
         let host = host(attempt);
         let host = if host.contains(':') { format!("[{host}]") } else { host };

@@ -28,7 +28,7 @@ pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<
     let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
     let JournalRecord { explanation, refusal, .. } = reply.read()?;
     let Some(explanation) = explanation else {
-        let failure = Failure::failed(format!("node {} is too old to explain records", reply.node));
+        let failure = Failure::failed(format!("node {} runs a version that cannot explain records", reply.node));
         return Err(failure.hint("upgrade the node, or select another one with --addr"));
     };
     let record = reply.json()?;
@@ -49,7 +49,7 @@ fn text(explanation: &Explanation) -> String {
     for (name, rows) in &explanation.then {
         text += &section(&format!("At that time: {}", words(name)), &table(rows));
     }
-    text += &section("It would have passed", &sentences(&explanation.would_pass_if));
+    text += &section("It would have succeeded", &sentences(&explanation.would_pass_if));
     text + &section("Since then", &sentences(&explanation.since))
 }
 

@@ -95,7 +95,7 @@ pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failu
     let given = fs::metadata(data_dir).and_then(|dir| give(path, (dir.uid(), dir.gid())));
     given.map_err(|error| {
         Failure::failed(format!("cannot change the owner of {}: {error}", path.display()))
-            .hint("chown it to the owner of the data directory")
+            .hint("use chown to give it the same owner as the data directory")
     })
 }
 

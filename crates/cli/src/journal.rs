@@ -46,7 +46,7 @@ pub(super) enum JournalCommand {
         /// Keep printing new records
         #[arg(short, long)]
         follow: bool,
-        /// Only list records from this date or time on, such as 2026-11-30T08:00 (cluster time zone)
+        /// Only list records at or after this date or time, such as 2026-11-30T08:00 (cluster time zone)
         #[arg(long, value_name = "TIME")]
         from: Option<String>,
         /// Only list records up to and including this date or time
@@ -61,7 +61,7 @@ pub(super) enum JournalCommand {
         /// Only list records for this command, such as install_license
         #[arg(long)]
         kind: Option<String>,
-        /// Only list records of requests by this user; use `system` for the cluster itself
+        /// Only list records of requests made by this user; use `system` for the cluster itself
         #[arg(long, value_name = "USER")]
         actor: Option<String>,
         /// Only list records with this outcome: done, refused or repeated
@@ -80,7 +80,7 @@ pub(super) enum JournalCommand {
     },
     /// Check that all nodes have the same journal and no damaged files
     Verify {
-        /// Instead, recompute the hash chains in a stopped node's data directory (offline)
+        /// Recompute the hash chains in a stopped node's data directory instead of querying the cluster (offline)
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
         /// Check that the records up to this signed checkpoint are unchanged; exits with 6 otherwise

@@ -1,4 +1,5 @@
-//! Lays out tables and labeled lines. Output to a terminal fits its width; piped output is never wrapped or truncated.
+//! Lays out tables and labeled lines. Output is fitted to the width of the terminal, but is never wrapped or
+//! truncated when it is piped.
 
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table, Width, presets};
 use quartermaster_client::types::Date;

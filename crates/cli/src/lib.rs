@@ -124,7 +124,7 @@ enum Command {
     /// List license groups and choose the active one
     #[command(subcommand)]
     Group(group::GroupCommand),
-    /// Show stacks, which add up the quotas of licenses of the same kind
+    /// Show stacks, which combine the quotas of licenses of the same kind
     #[command(subcommand)]
     Stack(stack::StackCommand),
     /// Manage pools, which divide a stack's daily quota

@@ -33,10 +33,10 @@ Claims of the native format (defaults in parentheses):
   sourcetypes      list of allowed sourcetypes (all)
   [[seats]]        one table per seat type: type, count, workers (0), description,
                    can_choose_workers (true), audited (false), audit_threshold in bytes
-  issue            issue number; a higher issue replaces lower ones with the same id
+  issue            revision number; a higher revision replaces lower ones with the same id
   sites            list of sites that may install the license, as printed by `cluster site`
 
-Claims for a program that verifies its own license, together with sites:
+Claims for a program that verifies its own license (use them with `sites`):
   releases_until   last release date that the license covers (no limit)
   grace            how long the program may run without the cluster, such as \"4h\" (0)
   borrow_for       maximum borrowing time, such as \"7d\" (no borrowing)
@@ -73,6 +73,6 @@ Claims of the elastic format (RSA key):
 
 Claims of the redis format (Ed25519 key):
   expiration_date  date or RFC 3339 time in whole seconds; required
-  issue            issue number; a lower issue never replaces a higher one
+  issue            revision number; a lower revision never replaces a higher one
   optional         activation_date (now), owner, cluster_name, shards_limit, ram_shards_limit,
                    flash_shards_limit, features";

@@ -15,7 +15,7 @@ use crate::warnings;
 
 /// Prints the license's fields, then fails, because a cluster would not accept the license.
 pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) -> Result<(), Failure> {
-    let verdict = format!("unverified: a vendor's own license for {}", product(license.format));
+    let verdict = format!("unverified: a vendor-issued license for {}", product(license.format));
     let output = json!({ "source": source, "format": format_name(license.format), "verdict": verdict, "fields": license.fields });
     context.out.either(&output, || {
         let rows: Vec<_> =
@@ -43,7 +43,7 @@ pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
     let Some(license) = VendorLicense::recognize(text) else {
         return parse_claims(text);
     };
-    let what = format!("this is a vendor's own license for {}", product(license.format));
+    let what = format!("this is a vendor-issued license for {}", product(license.format));
     if license.fields.is_empty() {
         let hint = "run `quartermaster source check` to see the terms, then write them to a claims file";
         return Err(Failure::usage(format!("{what}, and only the vendor's server can read its terms")).hint(hint));

@@ -1,4 +1,4 @@
-//! `login`, `logout` and `context`: sign in once, and switch between clusters.
+//! `login`, `logout` and `context`: manage saved logins and switch between clusters.
 
 use std::io::IsTerminal as _;
 
@@ -105,7 +105,7 @@ impl Login {
             }
             Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
             Err(failure) => {
-                context.out.say(&format!("warning: the login was not stored: {}", failure.message));
+                context.out.say(&format!("warning: the login was not saved: {}", failure.message));
                 let Some(made) = unshown else { return Ok(()) };
                 self.token.hand_over(context, &client, made).await
             }

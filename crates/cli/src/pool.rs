@@ -71,7 +71,7 @@ pub(super) enum PoolCommand {
         /// Daily quota, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: Option<QuotaWord>,
-        /// Slave GUID or label, or *, replacing the current slaves (repeatable)
+        /// Slave GUID or label, or *; replaces the current list of slaves (repeatable)
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
         /// Add the slaves instead of replacing the current ones

@@ -37,7 +37,7 @@ pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<
     }
     let first = prompt_secret(&format!("new {what}: "), flag)?;
     let second = prompt_secret(&format!("confirm new {what}: "), flag)?;
-    if first == second { Ok(first) } else { Err(Failure::usage("the entries do not match")) }
+    if first == second { Ok(first) } else { Err(Failure::usage("the passwords do not match")) }
 }
 
 /// Returns a random password that is never shown.

@@ -46,7 +46,7 @@ pub(super) enum ReportCommand {
 
 #[derive(Debug, Args)]
 pub(super) struct Make {
-    /// First license day, such as 2026-01-01 [default: 364 days before the last]
+    /// First license day, such as 2026-01-01 [default: 364 days before --to]
     #[arg(long, value_name = "DATE")]
     from: Option<String>,
     /// Last license day [default: today]

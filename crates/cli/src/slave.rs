@@ -167,7 +167,7 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
     let mut silent = client.slaves().await?;
     silent.retain(|slave| slave.last_report.millis() < since_ms);
     if silent.is_empty() {
-        context.out.say("no slaves have been silent for that long");
+        context.out.say("no slaves have been inactive for that long");
         return Ok(());
     }
     let question = format!(

@@ -1,4 +1,4 @@
-//! `stack`: shows stacks, which add up the quotas of licenses of the same kind.
+//! `stack`: shows stacks, which combine the quotas of licenses of the same kind.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;

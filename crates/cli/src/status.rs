@@ -1,4 +1,4 @@
-//! `status`: summarizes the cluster's health on one screen and in the exit code.
+//! `status`: prints a one-screen summary of the cluster's health, which the exit code also reflects.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;

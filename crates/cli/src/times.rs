@@ -1,8 +1,8 @@
 //! Formats times for tables and messages: `2026-11-30 09:00 CET`, in the cluster's time zone.
 //!
-//! The zone is requested when the first time is printed. Most commands therefore send no extra request, and a wrong
-//! password does not count twice toward a lockout. UTC is used by offline commands, and when the request fails, as it
-//! does for an account without the `view` permission.
+//! The zone is fetched lazily, when a timestamp is first printed. Most commands therefore send no extra request, and a
+//! wrong password does not count twice toward a lockout. UTC is used by offline commands and when the request fails,
+//! for example because the account lacks the `view` permission.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};

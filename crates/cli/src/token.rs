@@ -23,7 +23,7 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum TokenCommand {
-    /// List your tokens, or all tokens with the `manage_users` permission
+    /// List your tokens, or all tokens if you have the `manage_users` permission
     #[command(visible_alias = "ls")]
     List {
         /// Only list this user's tokens

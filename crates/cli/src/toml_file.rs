@@ -1,5 +1,5 @@
-//! Reads TOML files that may be large. The parser's memory depends on the number of values and tables rather than on
-//! the size of the file, so these are counted first.
+//! Reads TOML files that may be large. The parser's memory use depends on the number of values and tables rather than
+//! on the size of the file, so values and tables are counted before parsing.
 
 use std::path::Path;
 

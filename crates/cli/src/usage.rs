@@ -33,7 +33,7 @@ const MAX_ROWS_AT_ONCE: usize = 20_000;
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum UsageCommand {
-    /// Report usage; a report that is sent again with the same sequence or ID counts only once
+    /// Report usage; a report that is sent again with the same sequence number or ID counts only once
     Report(Box<ReportArgs>),
     /// Show usage by license day, or the largest consumers with --top
     History(History),
@@ -54,13 +54,13 @@ pub(super) struct ReportArgs {
     /// Sequence number of the report, which increases within an epoch
     #[arg(long, required_unless_present_any = ["report_id", "file"])]
     sequence: Option<u64>,
-    /// Epoch of the sequence numbers; use a new one when they restart
+    /// Epoch of the sequence numbers; use a new epoch whenever the numbering restarts
     #[arg(long)]
     epoch: Option<String>,
     /// Unique ID of the report, as an alternative to --sequence
     #[arg(long)]
     report_id: Option<String>,
-    /// Pool to count the usage in
+    /// Pool to charge the usage to
     #[arg(long)]
     pool: Option<String>,
     /// Time of the usage, in RFC 3339 [default: now]

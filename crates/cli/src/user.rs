@@ -90,7 +90,7 @@ pub(super) enum UserCommand {
         #[arg(long)]
         no_source: bool,
     },
-    /// Change your password, or another user's with the `manage_users` permission
+    /// Change your password, or another user's if you have the `manage_users` permission
     Password {
         /// User name
         name: String,
@@ -98,7 +98,7 @@ pub(super) enum UserCommand {
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
-    /// Clear a user's lockouts after failed logins, and reset their daily limits
+    /// Unlock a user who was locked out by failed logins, and reset their daily limits
     Unlock {
         /// User name
         name: String,

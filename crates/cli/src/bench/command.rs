@@ -40,13 +40,13 @@ pub(crate) struct Bench {
     /// Number of slaves or keys to spread the requests over
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     slaves: u64,
-    /// Run number, which keeps this run's slaves apart from those of other runs
+    /// Run number, which distinguishes this run's slaves from those of other runs
     #[arg(long, value_name = "N", default_value_t = 1)]
     run: u32,
     /// Write each slave or key once before the measurement starts
     #[arg(long)]
     fill: bool,
-    /// Process whose CPU time to measure (repeatable)
+    /// Measure the CPU time of this process (repeatable)
     #[arg(long, value_name = "PID")]
     watch: Vec<u32>,
     /// Write each request's start and end to this file, in wall-clock microseconds

@@ -1,4 +1,4 @@
-//! Request bodies for the native API and for etcd's JSON gateway, with the same content.
+//! Equivalent request bodies for the native API and for etcd's JSON gateway.
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;
@@ -20,7 +20,7 @@ pub(super) const REPORT_BYTES: u64 = 1_234;
 pub(crate) enum Work {
     /// One usage report per request
     Report,
-    /// A hundred usage reports per request
+    /// 100 usage reports per request
     Batch,
     /// A pool edit: each connection has its own pool, bench-0, bench-1 and so on
     Edit,
@@ -36,7 +36,7 @@ pub(crate) enum Work {
     NativePut,
     /// etcd gRPC: a linearizable read of one key
     NativeRange,
-    /// etcd gRPC: a transaction of a hundred puts
+    /// etcd gRPC: a transaction with 100 puts
     NativeTxn,
 }
 

@@ -1,4 +1,4 @@
-//! One connection of the load generator, and its results.
+//! A worker that drives one connection of the load generator and collects its results.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

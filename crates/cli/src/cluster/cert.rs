@@ -58,7 +58,7 @@ impl Cert {
             authority.forget_old(&self.operator_dir)?;
             context
                 .out
-                .say("create a backup now, and keep the old ca.pem: earlier backups and reports need it as --ca");
+                .say("create a backup now, and keep the old ca.pem: you need it to verify older backups and reports");
             return ca_written(context, &self.operator_dir, "only the new CA");
         }
         let (node, dir, hosts) = match (self.data_dir, self.node, self.out_dir) {

@@ -29,13 +29,13 @@ pub(crate) struct Init {
     /// The first node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Directory for the cluster's CA, whose key signs the certificates of new nodes; keep it off the nodes
+    /// Directory for the cluster's CA, whose key signs the certificates of new nodes; do not store it on a node
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
     /// The cluster's name
     #[arg(long)]
     name: String,
-    /// The time zone whose midnight ends the license day, such as Europe/Berlin
+    /// Time zone in which the license day ends at midnight, such as Europe/Berlin
     #[arg(long, default_value = "UTC")]
     zone: String,
     /// The first node's name
@@ -100,7 +100,7 @@ impl Init {
             ("Administrator", "/admin", Kind::Plain),
         ];
         context.out.one(&output, &FIELDS)?;
-        context.out.say(&format!("keep {} safe and off the nodes", self.operator_dir.display()));
+        context.out.say(&format!("keep {} in a safe place, not on the nodes", self.operator_dir.display()));
         let data_dir = &self.data_dir;
         context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers: false }.next_step());
         Ok(())

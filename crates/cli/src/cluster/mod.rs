@@ -48,7 +48,7 @@ Examples:
 pub(super) enum ClusterCommand {
     /// Generate the files that nodes need to create a cluster, join one, replace a lost node or renew certificates
     Prepare(Box<prepare::Prepare>),
-    /// Create a new, empty cluster by hand, without prepared files (offline)
+    /// Create a new, empty cluster manually, without prepared files (offline)
     Init(Box<init::Init>),
     /// Create a one-time ticket that lets a new node join
     Ticket(ticket::TicketArgs),
@@ -72,7 +72,7 @@ pub(super) enum ClusterCommand {
     /// List the members
     #[command(visible_alias = "ls", aliases = ["list"])]
     Members,
-    /// Turn a learner that has caught up into a voter
+    /// Promote a learner (non-voting member) to a voter once it has caught up
     Promote {
         /// Node id or name
         node: String,
@@ -80,7 +80,7 @@ pub(super) enum ClusterCommand {
         #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "60s")]
         wait: Duration,
     },
-    /// Remove a member permanently; its id is never used again
+    /// Remove a member permanently; its id is never reused
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
         /// Node id or name
@@ -153,7 +153,7 @@ impl ClusterCommand {
                 let node = node_id(&client, &node).await?;
                 context.client.confirm(&format!("remove node {node} permanently?"), yes)?;
                 client.remove_member(node).await?;
-                context.out.say(&format!("node {node} is no longer a member; stop it, and never start it again"));
+                context.out.say(&format!("node {node} is no longer a member; stop it and do not restart it"));
                 Ok(())
             }
             ClusterCommand::Upgrade(upgrade) => upgrade.run(context).await,
@@ -187,7 +187,7 @@ async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
         Some(file) => hex(&identity::site(&files::read_text(file, MAX_PEM_BYTES)?)?),
         None => {
             let too_old = || {
-                Failure::failed("this node is too old to report its site")
+                Failure::failed("this node's version cannot report the site id")
                     .hint("upgrade it, or run `quartermaster cluster site operator/ca.pem`")
             };
             status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?
@@ -235,7 +235,7 @@ async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Fa
     let client = context.client.connect()?;
     let node = node_id(&client, node).await?;
     let deadline = Instant::now() + wait;
-    let progress = print::spinner(format!("waiting until node {node} has caught up"));
+    let progress = print::spinner(format!("waiting for node {node} to catch up"));
     loop {
         match client.send(Request::promote_member(node)).await {
             Ok(reply) => {

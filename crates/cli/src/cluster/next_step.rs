@@ -1,4 +1,4 @@
-//! Builds the command that starts a new node, for printing after its data directory has been created.
+//! Builds the start command that is shown to the user after a new node's data directory has been created.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -48,16 +48,16 @@ pub(crate) struct Prepare {
     /// Host names or IPv4 addresses of the nodes; the part of a host name before the first dot becomes the node name
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
-    /// Directory of the cluster's CA; keep it off the nodes
+    /// Directory of the cluster's CA; do not store it on a node
     #[arg(long, value_name = "DIR", default_value = "operator")]
     operator_dir: PathBuf,
-    /// Directory for the nodes' files; they hold private keys
+    /// Output directory for the prepared files, which contain private keys
     #[arg(long, value_name = "DIR", default_value = "nodes")]
     out_dir: PathBuf,
     /// Name of a new cluster
     #[arg(long, default_value = "quartermaster")]
     name: String,
-    /// The time zone whose midnight ends a new cluster's license day
+    /// Time zone of a new cluster; the license day ends at midnight in this zone
     #[arg(long, default_value = "UTC")]
     zone: String,
     /// File with the password for a new cluster's `admin` [default: a random password, saved as admin.password in --operator-dir]
@@ -72,7 +72,7 @@ pub(crate) struct Prepare {
     /// Port for connections between nodes
     #[arg(long, value_name = "PORT", default_value_t = 8090)]
     peer_port: u16,
-    /// Replace nodes that have lost their disks: remove them, and let them join under new ids
+    /// Replace nodes that have lost their disks: remove them, and let them rejoin with new ids
     #[arg(long)]
     replace: bool,
 }
@@ -106,7 +106,7 @@ impl Prepare {
             let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
             if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
                 return Err(Failure::usage(format!("`{host}` is not a host name or IPv4 address"))
-                    .hint("leave out the scheme and the port"));
+                    .hint("omit the scheme and the port"));
             }
             if !names.insert(name.clone()) {
                 return Err(Failure::usage(format!("two nodes would be named {name}")));
@@ -151,8 +151,8 @@ impl Prepare {
         let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
         let (operator, password) = (self.operator_dir.display(), password_file.display());
         context.out.say(&format!(
-            "keep {operator} safe and off the nodes; start all nodes within a week, then:\n  quartermaster login --addr {} \
-             --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
+            "keep {operator} in a safe place, not on the nodes; start all nodes within a week, then:\n  \
+             quartermaster login --addr {} --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
             addresses.join(",")
         ));
         Ok(rows)

@@ -96,7 +96,7 @@ impl Rescue {
         ));
         warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
         let question =
-            format!("continue with {} alone, as a new cluster? The other nodes must never start again", file.name);
+            format!("create a new cluster from {} alone? The other nodes must never be restarted", file.name);
         context.client.confirm(&question, self.yes)?;
 
         let cluster = uuid::Uuid::new_v4().to_string();

@@ -23,10 +23,10 @@ pub(crate) struct ResetAdmin {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// Data directory of any node; the node applies the request at its next start
+    /// Data directory of any node; the reset is applied the next time that node starts
     #[arg(long, value_name = "DIR", conflicts_with = "out", required_unless_present = "out")]
     data_dir: Option<PathBuf>,
-    /// File for the request, to be copied to reset-admin.toml in a node's data directory
+    /// Output file for the reset request, to be copied to reset-admin.toml in a node's data directory
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// The administrator's name; the account need not exist
@@ -58,7 +58,7 @@ impl ResetAdmin {
         if let Some(data_dir) = &self.data_dir {
             let trusted = NodeIdentity::load(&data_dir.join("identity"))?.ca;
             request.verify(&trusted).map_err(|_not_signed| {
-                Failure::refused("the node does not trust this CA any more: use the newest operator directory")
+                Failure::refused("the node no longer trusts this CA: use the newest operator directory")
             })?;
         }
         request.write(&path)?;

@@ -29,7 +29,7 @@ pub(crate) struct TicketArgs {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// File for the ticket; it holds private keys, so give it only to the new node's operator
+    /// Output file for the ticket; it contains private keys, so give it only to the new node's operator
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// How long the ticket is valid

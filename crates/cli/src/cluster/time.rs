@@ -1,4 +1,4 @@
-//! `cluster time`: compares cluster time with the nodes' clocks, and sets it from them.
+//! `cluster time`: compares cluster time with the nodes' clocks, and can set it to match them.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;

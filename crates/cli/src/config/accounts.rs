@@ -253,7 +253,10 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     }
     for (name, UserGroup { members, .. }) in all(&wanted.user_groups) {
         if let Some(member) = members.iter().flatten().find(|member| !goal.keeps_user(member)) {
-            return Err(fault(&["user_groups", name, "members", member], format!("user {member} would not exist")));
+            return Err(fault(
+                &["user_groups", name, "members", member],
+                format!("user {member} would not exist after applying the file"),
+            ));
         }
     }
     Ok(())
@@ -269,9 +272,10 @@ fn check_roles(goal: Goal<'_>, [key, name]: [&str; 2], roles: Option<&Names>) ->
         return Err(fault(&[key, name, "roles"], format!("more than {MAX_ROLES_PER_USER} roles")));
     }
     match roles.into_iter().flatten().find(|role| !goal.keeps_role(role)) {
-        Some(role) => {
-            Err(fault(&[key, name, "roles", role], format!("{name} has the role {role}, which would not exist")))
-        }
+        Some(role) => Err(fault(
+            &[key, name, "roles", role],
+            format!("{name} has the role {role}, which would not exist afterwards"),
+        )),
         None => Ok(()),
     }
 }

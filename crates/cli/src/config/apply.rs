@@ -27,7 +27,7 @@ const STEPS_PER_LINE: usize = 500;
 pub(crate) struct Apply {
     /// Configuration file in TOML, or - for standard input; paths in it are relative to the file
     file: PathBuf,
-    /// Only compare; exit with code 8 if the cluster differs from the file
+    /// Do not change anything; exit with code 8 if the cluster differs from the file
     #[arg(long)]
     check: bool,
     /// Delete the objects of these kinds that are not in the file; seat types are reset to the default rules
@@ -110,7 +110,7 @@ impl Apply {
             // Licenses create pools and seat types, so plan again. Objects that were read earlier keep that version.
             let found = Found::read(&client, reads_accounts(&client, &wanted).await?).await?;
             let again = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords);
-            let applied = "settings, keys and licenses were applied";
+            let applied = "the settings, keys and licenses have already been applied";
             let again = again.map_err(|fault| located(fault).hint(applied))?;
             again.obstacle.map_or(Ok(()), |obstacle| Err(obstacle.hint(applied)))?;
             objects = again.steps;
@@ -168,7 +168,7 @@ fn side_effects(found: &Found, plan: &Ordered) -> Vec<String> {
         .collect();
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
-        warnings.push(format!("your own account loses these rights: {}", lost.join(", ")));
+        warnings.push(format!("your own account will lose these permissions: {}", lost.join(", ")));
     }
     warnings
 }

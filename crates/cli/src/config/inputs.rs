@@ -62,7 +62,7 @@ pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<St
         if found.keys.iter().any(|known| *known.id == *key.id) {
             return Err(fault(
                 &at,
-                format!("key {} was distrusted: remove it from the file, or run quartermaster key trust", key.id),
+                format!("key {} is no longer trusted: remove it from the file, or run quartermaster key trust", key.id),
             ));
         }
         check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
@@ -85,7 +85,7 @@ pub(super) fn licenses(
             files::read_text(&dir.join(file), MAX_DOCUMENT_BYTES).map_err(|failure| fault(&at, failure.message))?;
         let license = signing::read_license(&text, keys).map_err(|problem| fault(&at, format!("{file}: {problem}")))?;
         if license.expires <= now {
-            print::say(&format!("warning: {file} has expired and is skipped"));
+            print::say(&format!("warning: {file} has expired; skipping it"));
             continue;
         }
         if !seen.insert(license.id) {

@@ -1,7 +1,7 @@
-//! Puts the steps of a plan into an order that the cluster accepts from this caller.
+//! Orders the steps of a plan so that the caller is allowed to perform each one.
 //!
 //! Whether a change to an account is accepted depends on the caller's rights at that moment, which earlier steps may
-//! have reduced. So the steps are tried on a copy of the accounts, with the cluster's own rules.
+//! have reduced. The steps are therefore simulated on a copy of the accounts, using the cluster's own rules.
 
 use std::collections::BTreeSet;
 
@@ -109,7 +109,7 @@ fn would_be_refused(step: &Step, refusal: &Refusal) -> Failure {
 }
 
 fn lockout(caller: &str) -> Failure {
-    Failure::refused(format!("this plan would lock you out: {caller} would lose the `manage_users` right"))
+    Failure::refused(format!("this plan would lock you out: {caller} would lose the `manage_users` permission"))
         .hint("nothing was changed; keep a role or group that grants it, or apply the file as another administrator")
 }
 

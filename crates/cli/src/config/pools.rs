@@ -157,7 +157,7 @@ fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
         if let Some(other) = pool.is_max().then(|| max.insert(pool.stack(), name)).flatten() {
             return Err(fault(
                 &["pools", name, "quota"],
-                format!("pool {other} also has the quota MAX: change it in the file, or prune it"),
+                format!("pool {other} also has a quota of MAX: change it in the file, or prune it"),
             ));
         }
     }
@@ -169,7 +169,7 @@ fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
         let (sum, stack) = (sums[pool.stack()], goal.found.stacks.get(pool.stack()).copied().unwrap_or_default());
         if grows && ((sum > stack && pool.sized() > 0) || (sum >= stack && pool.is_max())) {
             let what = format!(
-                "the pools of stack {} would add up to {}, but its quota is {}",
+                "the pool quotas in stack {} would total {}, but the stack's quota is {}",
                 pool.stack(),
                 volume(sum),
                 volume(stack)

@@ -98,7 +98,7 @@ fn check_references(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Seat
         }
         // A reference that was dangling before stays allowed, so that an exported file can be applied.
         if !exists && principals(before).all(|known| known != (key, whom)) {
-            return Err(fault(&at, format!("{whom} would not exist")));
+            return Err(fault(&at, format!("{whom} would not exist after applying the file")));
         }
     }
     Ok(())

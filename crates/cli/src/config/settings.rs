@@ -90,7 +90,7 @@ fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault>
 fn check(key: &str, change: &SettingsChanges, rules: u32) -> Result<(), Fault> {
     let at = ["settings", key];
     if let Some(zone) = change.zone.as_ref().filter(|zone| !is_zone(zone)) {
-        return Err(fault(&at, format!("no such zone: {zone}; use an IANA name such as Europe/Berlin")));
+        return Err(fault(&at, format!("unknown time zone: {zone}; use an IANA name such as Europe/Berlin")));
     }
     let (settings, schedule) = domain_changes(change);
     backup::change(&State::default(), &settings, schedule).map_err(refused(&at))?;

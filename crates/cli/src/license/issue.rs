@@ -259,7 +259,7 @@ impl<'a> Target<'a> {
         for old in signed.to_remove {
             match client.remove_license(&old.id).await {
                 Err(error) if !matches!(error.refusal(), Some(Refusal::NoSuchLicense { .. })) => {
-                    let hint = "the new license is installed but the old one still counts; run this command again";
+                    let hint = "the new license is installed but the old one still applies; run this command again";
                     return Err(Failure::from(error).hint(hint));
                 }
                 _ => {}
@@ -274,7 +274,7 @@ impl<'a> Target<'a> {
         let others = self.amount.granted_by(installed.iter().filter(|license| !self.amount.is_self_issued(license)));
         if others > 0 {
             let total = self.amount.describe_number(others.saturating_add(self.amount.number()));
-            context.out.say(&format!("together with other licenses, the total is {total}"));
+            context.out.say(&format!("including other licenses, the total is {total}"));
         }
     }
 }
@@ -303,7 +303,7 @@ impl Issuer {
             } else {
                 "use another key"
             };
-            return Err(Failure::refused(format!("key {id} in {} has been distrusted", path.display())).hint(hint));
+            return Err(Failure::refused(format!("key {id} in {} is no longer trusted", path.display())).hint(hint));
         }
         Ok(Issuer { key, public, path, is_new, was_trusted: known.is_some() })
     }
@@ -315,7 +315,7 @@ impl Issuer {
             if rights.iter().any(|name| name == right.name()) {
                 return Ok(());
             }
-            Err(Failure::new(Exit::NotAllowed, format!("{action} requires the `{}` right", right.name())))
+            Err(Failure::new(Exit::NotAllowed, format!("{action} requires the `{}` permission", right.name())))
         };
         require(Right::InstallLicenses, "issuing a license")?;
         let dry_run = context.client.is_dry_run();

@@ -82,7 +82,7 @@ pub(super) enum LicenseCommand {
         #[arg(long, value_name = "ID", requires = "replay")]
         instead_of: Option<String>,
     },
-    /// Create a built-in license, which needs no issuer
+    /// Create a built-in license, which does not require an issuer
     Grant {
         /// One of splunk_free, splunk_forwarder, splunk_trial, elastic_basic or elastic_trial
         grant: String,
@@ -110,7 +110,7 @@ pub(super) enum LicenseCommand {
     Revoke {
         /// License label or ID; the full ID if the license is not installed
         id: String,
-        /// Also revoke all other issues in the license's series
+        /// Also revoke all other revisions in the license's series
         #[arg(long)]
         series: bool,
         /// Skip the confirmation prompt
@@ -323,7 +323,7 @@ fn verdict_json(source: &str, verdict: &Verdict, now: Moment) -> Value {
     output["key"] = verdict.key.as_str().into();
     output["signature"] = match &verdict.signature {
         Signature::Valid { label } => format!("valid, by {label}").into(),
-        Signature::Invalid => "not valid: the document was changed".into(),
+        Signature::Invalid => "not valid: the document was modified".into(),
         Signature::NotChecked => "not checked: pass the issuer's public key with --key".into(),
     };
     output["verdict"] = match (&verdict.signature, &verdict.license) {

@@ -20,7 +20,7 @@ pub(crate) struct Rules {
     /// Allow only these users and groups (user:NAME or group:NAME); can be repeated
     #[arg(long, value_name = "FOR", value_parser = names)]
     allow: Vec<Names>,
-    /// Allow everybody who has permission to take seats
+    /// Allow everyone who has permission to take seats
     #[arg(long, conflicts_with = "allow")]
     allow_all: bool,
     /// Deny these users and groups, even if they are allowed; can be repeated

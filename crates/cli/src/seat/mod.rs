@@ -52,7 +52,7 @@ pub(super) enum SeatCommand {
         /// Seat type
         name: String,
     },
-    /// List your sessions and queue entries, or everybody's if you have the `view` permission
+    /// List your sessions and queue entries, or everyone's if you have the `view` permission
     Sessions {
         /// Show only this seat type
         #[arg(long = "type", value_name = "TYPE")]
@@ -86,7 +86,7 @@ pub(super) enum SeatCommand {
         #[arg(long)]
         even_borrowed: bool,
     },
-    /// List your entries in a seat type's queue, or everybody's if you have the `view` permission
+    /// List your entries in a seat type's queue, or everyone's if you have the `view` permission
     Queue {
         /// Seat type
         name: String,
@@ -118,14 +118,14 @@ pub(super) enum SeatCommand {
     Proof {
         /// Session id, user name or client name
         id: String,
-        /// Random hex digits to include in the proof; omit them for a borrowed seat
+        /// Random hex digits to include in the proof; omit for a borrowed seat
         #[arg(long, value_name = "HEX")]
         nonce: Option<String>,
         /// Write the proof to this file [default: standard output]
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Verify the proof of a seat offline
+    /// Verify a seat proof (offline)
     Verify(proof::Verify),
     /// Show the daily usage, peaks and denials of a seat type
     History {
@@ -310,7 +310,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     let seat_type = client.send(request).await?.json()?;
     if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
         print::say(&format!(
-            "warning: {principal} not found; its seats stay idle until you create it or reserve 0 seats"
+            "warning: {principal} not found; the reserved seats stay unused until you create it or reserve 0 seats"
         ));
     }
     context.out.one(&seat_type, &TYPE)

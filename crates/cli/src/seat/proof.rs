@@ -111,7 +111,7 @@ pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Op
     if response.shortened {
         context
             .out
-            .say("warning: the borrow ends earlier than requested, because no license covers the seat after that");
+            .say("warning: the seat is borrowed for less time than requested, because no license covers the rest");
     }
     let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
         return context.out.one(&response.json, &SESSION);

@@ -136,7 +136,7 @@ pub struct Settings {
     /// 0]
     #[arg(long, env = "QUARTERMASTER_SHUTDOWN_DELAY_MS", value_name = "MS")]
     pub shutdown_delay_ms: Option<u64>,
-    /// How long running requests may take when the node stops, in milliseconds [default: 10000]
+    /// How long to wait for in-flight requests when the node stops, in milliseconds [default: 10000]
     #[arg(long, env = "QUARTERMASTER_DRAIN_TIMEOUT_MS", value_name = "MS")]
     pub drain_timeout_ms: Option<u64>,
     /// Log filter, such as info or quartermaster=debug [default: info,openraft=error]
@@ -164,7 +164,7 @@ pub struct NodeConfig {
     pub metrics_listen: SocketAddr,
     /// Whether the API is served without TLS.
     pub plain_http: bool,
-    /// Whether connections between nodes use no TLS.
+    /// Whether TLS is disabled for connections between nodes.
     pub plain_peers: bool,
     /// The API's certificate chain and key, instead of those in the data directory.
     pub tls: Option<(PathBuf, PathBuf)>,
@@ -192,7 +192,7 @@ pub struct NodeConfig {
     pub election: (Duration, Duration),
     /// How long a stopping node reports that it is not ready before it closes its listeners.
     pub shutdown_delay: Duration,
-    /// How long running requests may take when the node stops.
+    /// How long to wait for in-flight requests when the node stops.
     pub drain_timeout: Duration,
     /// Log filter.
     pub log: String,
@@ -344,14 +344,14 @@ impl NodeConfig {
         if self.plain_peers && open(&&self.peer_listen) {
             let address = self.peer_listen;
             return Err(invalid(format!(
-                "cannot accept peers on {address} without TLS: plain_peers is for loopback only"
+                "cannot accept peer connections on {address} without TLS: plain_peers is for loopback only"
             )));
         }
         let (min, max) = self.election;
         if self.heartbeat < Duration::from_millis(MIN_HEARTBEAT_MS) || self.heartbeat * 2 > min || min >= max {
             return Err(invalid(format!(
                 "invalid timers: heartbeat_ms ({}) must be at least {MIN_HEARTBEAT_MS}, election_min_ms ({}) at least \
-                 twice the heartbeat, and election_max_ms ({}) greater than election_min_ms",
+                 twice heartbeat_ms, and election_max_ms ({}) greater than election_min_ms",
                 self.heartbeat.as_millis(),
                 min.as_millis(),
                 max.as_millis()

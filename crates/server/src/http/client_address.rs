@@ -26,7 +26,7 @@ pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[Netwo
     address
 }
 
-/// Parses one address of the header. Some proxies add a port.
+/// Parses one address from the header. Some proxies add a port.
 fn parse(hop: &str) -> Option<IpAddr> {
     let hop = hop.trim();
     let address = hop.parse().or_else(|_port| hop.parse::<SocketAddr>().map(|address| address.ip()));

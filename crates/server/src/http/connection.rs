@@ -81,12 +81,12 @@ struct Activity {
     running: usize,
     /// True if hyper has buffered response bytes that the socket has not accepted yet.
     writing: bool,
-    /// How long the connection may now be idle; `None` before the first request.
+    /// The current idle timeout; `None` before the first request.
     timeout: Option<Duration>,
     since: Instant,
 }
 
-/// A running request; the connection's idle time starts when it is dropped.
+/// A guard for a running request. The connection's idle time starts when the guard is dropped.
 pub(super) struct Running(Arc<Idle>);
 
 impl Drop for Running {

@@ -40,7 +40,7 @@ pub(super) struct Arrival {
 
 /// Returns the filter that handles all requests of a listener.
 pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
-    // The futures of rare requests are boxed, because the combined future is as large as its largest branch.
+    // The futures for infrequent requests are boxed, because the combined future is as large as its largest branch.
     let health = path(|first, _| matches!(first, "livez" | "readyz" | "healthz"))
         .and(respond(|state, request| async move { health::handle(&state, &request.head).await }.boxed()));
     let is_metrics = path(|first, is_last| first == "metrics" && is_last);
@@ -61,7 +61,7 @@ pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
             let dialect = respond(|state, request| {
                 DialectId::of_path(&request.head.path).serve(Arc::clone(&state.context), request)
             });
-            // Nearly all requests are for our own API, so it is tried first.
+            // Nearly all requests are for the native API, so it is tried first.
             let native = warp::path("api").and(dialect);
             native.or(health).unify().or(metrics).unify().or(console).unify().or(dialect).unify().boxed()
         }
@@ -79,7 +79,7 @@ fn path(matches: fn(&str, bool) -> bool) -> impl Filter<Extract = (), Error = Re
     warp::path::full().and_then(check).untuple_one()
 }
 
-/// Matches a browser's request for `/`. Other clients get the Elasticsearch dialect there.
+/// Matches a browser's request for `/`. For other clients, the Elasticsearch dialect serves this path.
 fn browser_at_root() -> impl Filter<Extract = (), Error = Rejection> + Copy {
     let accept = path(|first, _| first.is_empty()).and(warp::get()).and(warp::header("accept"));
     accept.and_then(|accept: String| pass_if(console::prefers_html(&accept))).untuple_one()

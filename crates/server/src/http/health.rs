@@ -1,4 +1,4 @@
-//! Health checks without credentials: `/livez` (the process responds and its replica has not failed), `/readyz` (the
+//! Unauthenticated health checks: `/livez` (the process responds and its replica has not failed), `/readyz` (the
 //! node can serve requests) and `/healthz` (an alias for `/readyz`). They accept `?verbose` and `?exclude=`;
 //! `/readyz/<check>` runs one check.
 

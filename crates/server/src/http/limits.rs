@@ -28,7 +28,7 @@ pub struct Limits {
     /// Maximum age of a connection. Older connections are closed gracefully, so that clients pick up renewed
     /// certificates and are spread across the nodes.
     pub age: Duration,
-    /// Time that running requests get to finish when the node stops.
+    /// How long to wait for in-flight requests when the node stops.
     pub drain: Duration,
 }
 
@@ -49,7 +49,7 @@ impl Default for Limits {
     }
 }
 
-/// The limit that prevents a new connection.
+/// The limit that caused a new connection to be rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitReached {
     /// The total number of connections.

@@ -57,7 +57,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds the address and serves connections on `runtime` until it is stopped.
+    /// Binds the address and serves connections on `runtime` until the listener is stopped.
     ///
     /// # Errors
     /// Fails if the address cannot be bound.
@@ -68,7 +68,7 @@ impl Listener {
         tls: Option<Tls>,
         runtime: &Handle,
     ) -> io::Result<Listener> {
-        // A socket is registered with the runtime that creates it, so it must be bound there.
+        // A socket is registered with the runtime that creates it, so it must be bound on `runtime`.
         let listener = runtime.spawn(TcpListener::bind(address)).await.map_err(io::Error::other)??;
         let address = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
@@ -159,7 +159,7 @@ fn admit(accepting: &Accepting, limiter: &ConnectionLimiter, tasks: &mut JoinSet
     });
 }
 
-/// Decrements the gauge of open connections when it is dropped.
+/// A guard that decrements the gauge of open connections when dropped.
 struct OpenConnection;
 
 impl Drop for OpenConnection {

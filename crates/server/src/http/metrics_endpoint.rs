@@ -34,7 +34,7 @@ use super::seat_releases::SeatReleases;
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Maximum number of pools, of stacks, of seat types and of tokens with their own series; the others are omitted.
+/// Maximum number of objects of each kind (pools, stacks, seat types, tokens) that are exported; the rest are omitted.
 const MAX_SERIES: usize = 1_000;
 
 /// Maximum number of messages that a scrape counts.
@@ -260,7 +260,8 @@ fn backups(text: &mut Exposition, state: &State) {
 
 fn volumes(text: &mut Exposition, state: &State) {
     let today = state.calendar.today;
-    // A node that is cut off at midnight does not see the new day start. It must not report yesterday's usage as today's.
+    // A node that is partitioned at midnight does not see the new day start. It must not report yesterday's usage
+    // as today's.
     let is_day_over = state.now >= state.calendar.ends;
     let used = |bytes: u64| if is_day_over { 0 } else { bytes };
     let stacks = || state.licensing.stacks.values().take(MAX_SERIES);

@@ -48,7 +48,7 @@ pub struct ServerState {
     /// The recorded metrics; `None` if the process records none (in tests).
     pub recorder: Option<Recorder>,
     pub limits: Limits,
-    /// Shared by all API listeners, so that `extra_listen` does not multiply the limits.
+    /// The connection limiter. All API listeners share it, so that `extra_listen` does not multiply the limits.
     connections: ConnectionLimiter,
     /// Proxies whose `X-Forwarded-For` header names the client.
     trusted_proxies: Vec<Network>,

@@ -10,7 +10,7 @@ use super::connection::Running;
 /// A response body that keeps its connection from counting as idle.
 pub(super) struct ResponseBody<B> {
     body: B,
-    /// Marks the request as finished when it is dropped, which happens when the body ends or is itself dropped.
+    /// A guard that marks the request as finished. It is released when the body ends or is dropped.
     running: Option<Running>,
 }
 

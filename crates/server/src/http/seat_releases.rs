@@ -1,5 +1,5 @@
 //! Counts ended seat sessions for Prometheus. The state keeps daily totals and drops old days, but a counter must
-//! never decrease, so each scrape adds the difference from the previous one.
+//! never decrease, so each scrape adds the increase since the previous scrape.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! Health checks for a node that is waiting to form a cluster. It reports that it is alive but not ready.
+//! Health checks for a node that is waiting to form a cluster. The node reports that it is alive but not ready.
 
 use std::convert::Infallible;
 use std::time::Duration;

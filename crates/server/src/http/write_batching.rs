@@ -91,7 +91,7 @@ impl SharedWriter {
         if writer.unsent.is_empty() {
             return;
         }
-        // On an error nothing is sent; the connection's task gets the error when it writes.
+        // Errors are ignored here, because the connection's task gets the same error on its next write.
         let sent = writer.stream.try_write(&writer.unsent).unwrap_or(0);
         writer.unsent.drain(..sent);
         if let (false, Some(owner)) = (writer.unsent.is_empty(), &writer.owner) {
@@ -110,7 +110,7 @@ impl Writer {
     }
 }
 
-/// A connection whose short writes go through a write batcher, if it has one.
+/// A connection that optionally sends its small writes through a write batcher.
 pub(super) struct Socket {
     reader: OwnedReadHalf,
     writer: Arc<SharedWriter>,

@@ -41,7 +41,7 @@ pub(super) async fn run(replica: Replica, data_dir: PathBuf) {
         }
     }
     if let Err(error) = std::fs::remove_file(&path) {
-        tracing::warn!(path = %path.display(), %error, "cannot remove the request to reset an administrator");
+        tracing::warn!(path = %path.display(), %error, "cannot remove the administrator reset request");
     }
 }
 
@@ -63,7 +63,7 @@ async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash
     loop {
         match propose(replica, request, &key, begin.elapsed() > MAX_ABSENCE).await {
             Ok(Outcome::Refused(Refusal::AdminResetUsed)) => {
-                tracing::error!(user, "this request to reset an administrator was already used; create a new one");
+                tracing::error!(user, "this administrator reset request has already been used; create a new one");
                 return;
             }
             Ok(Outcome::Refused(refusal)) => {

@@ -86,7 +86,7 @@ impl Backups {
         let running = view.state.backups.running;
         drop(view);
         if let Some((_, began)) = running.filter(|(node, _)| *node == self.node) {
-            self.end(began, Err(io::Error::other("the node went down"))).await;
+            self.end(began, Err(io::Error::other("the node stopped during the backup"))).await;
         }
     }
 

@@ -40,7 +40,7 @@ enum ReloadError {
     Io(#[from] std::io::Error),
     #[error("node.pem belongs to node {found}, but this is node {own}")]
     OtherNode { found: u64, own: u64 },
-    #[error("the file is for node {node} of cluster {cluster}, which requires an empty disk")]
+    #[error("the file is for node {node} of cluster {cluster}, and can only be used with an empty disk")]
     OtherPreparedNode { node: u64, cluster: String },
     #[error("the certificates are from an older CA than the one in use: use the newest operator directory")]
     OlderCa,
@@ -110,8 +110,8 @@ impl Certificates {
         let Some(clients) = &self.clients else { return };
         let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
         match clients.reload(&certificate, &key) {
-            Ok(()) => tracing::info!("reloaded the API's certificate"),
-            Err(error) => tracing::error!(%error, "cannot reload the API's certificate; the old one stays in use"),
+            Ok(()) => tracing::info!("reloaded the API certificate"),
+            Err(error) => tracing::error!(%error, "cannot reload the API certificate; the old one stays in use"),
         }
         self.warn();
     }
@@ -193,7 +193,7 @@ impl Certificates {
 
     fn warn(&self) {
         let api = api_files(&self.dir, self.own_api.as_ref()).0;
-        let renewed_by = if self.own_api.is_some() { "with its issuer" } else { RENEW };
+        let renewed_by = if self.own_api.is_some() { "through the CA that issued it" } else { RENEW };
         for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
             if let Some(days) = ends_soon(&file) {
                 let file = file.display();

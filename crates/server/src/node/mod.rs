@@ -1,7 +1,8 @@
 //! Starts and stops a node.
 //!
-//! Starting locks the data directory, loads the certificates, starts the replica, and then opens the listeners.
-//! Stopping reports "not ready", lets running requests finish, and stops the replica last, because they still need it.
+//! On startup, the node locks the data directory, loads the certificates, starts the replica, and then opens the
+//! listeners. On shutdown, it reports "not ready" and lets running requests finish. The replica is stopped last,
+//! because those requests still need it.
 
 mod admin_reset;
 mod backups;
@@ -203,7 +204,7 @@ async fn serve(
     };
     tracing::info!(
         node = file.node, name = file.name, cluster = file.cluster, api = %config.listen, peers = %config.peer_listen,
-        metrics = %config.metrics_listen, "the ports are open"
+        metrics = %config.metrics_listen, "listening for connections"
     );
     notify_ready();
     let upkeep = tokio::spawn(async move {

@@ -26,7 +26,7 @@ pub(super) async fn run(replica: Replica, file: NodeFile, prepared: Option<Prepa
         return;
     }
     while let Err(error) = promote(&replica, &file, prepared.as_ref()).await {
-        tracing::debug!(%error, "this node is not confirmed as a voter yet");
+        tracing::debug!(%error, "this node has not been confirmed as a voter yet");
         sleep(RETRY_DELAY).await;
     }
 }
@@ -59,7 +59,7 @@ async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Res
     for _ in founder.others().filter(|other| other.id >= next) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
             // This happens until the new cluster has adopted the newest rules.
-            return Err(Unavailable::NotServing(format!("no ticket yet: {refusal:?}")));
+            return Err(Unavailable::NotServing(format!("cannot create a ticket yet: {refusal:?}")));
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! `serve --prepared`: sets up an empty data directory from the node's prepared file.
 //!
-//! The first node creates the cluster once all others have reported that they are empty. They then join with tickets,
-//! each of which admits one disk. A node that cannot proceed waits, and starts over when its file changes. As with
+//! The first node creates the cluster once all others have reported empty disks. The others then join with tickets,
+//! each valid for a single disk. A node that cannot proceed waits, and starts over when its file changes. As with
 //! `--form`, a node may be killed at any step.
 
 use std::path::Path;
@@ -138,10 +138,10 @@ async fn check_may_create(
     for other in prepared.others() {
         match empty::is_empty(&prepared.ticket.identity, other).await {
             Ok(true) => {}
-            Ok(false) => return Err(JoinError::Refused(format!("{} has the cluster's data", other.name))),
+            Ok(false) => return Err(JoinError::Refused(format!("{} already has cluster data", other.name))),
             Err(error) => {
                 return Err(JoinError::Unavailable(format!(
-                    "{} has not confirmed that it is empty: {error}",
+                    "{} has not confirmed that its disk is empty: {error}",
                     other.peer
                 )));
             }

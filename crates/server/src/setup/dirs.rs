@@ -1,4 +1,4 @@
-//! File system operations for setting up a node. Their changes survive a power failure.
+//! File system operations for setting up a node. All changes are durable across a power failure.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;

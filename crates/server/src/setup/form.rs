@@ -83,7 +83,7 @@ impl Form {
         };
         own.check()?;
         if dirs::create(&setup.0)?.starts_with(dirs::create(&own.data_dir)?) {
-            return Err(SetupError::invalid("the shared directory given to --form must be outside of --data-dir"));
+            return Err(SetupError::invalid("the shared directory given to --form must be outside --data-dir"));
         }
         let own_chain = config.tls.as_ref().map(|(chain, _)| dirs::read_text(chain)).transpose()?;
         Ok(Some(Plan { setup, own, others, position, plain_peers: config.plain_peers, own_chain }))
@@ -250,7 +250,10 @@ impl Plan {
     /// Creates the cluster if every other node has reported an empty disk and none of them is serving.
     async fn create_cluster(&self) -> Result<(), Halt> {
         if let Some(absent) = self.others.iter().find(|other| !self.setup.is_waiting(&other.name)) {
-            return Err(Halt::Wait(format!("{} has not started with an empty disk and the same --form", absent.name)));
+            return Err(Halt::Wait(format!(
+                "{} has not yet reported an empty disk in the shared --form directory",
+                absent.name
+            )));
         }
         if let Some(running) = node::answering(self.others.clone()).await.first() {
             return Err(Halt::Wait(format!("{} is reachable, so a cluster may already exist", running.peer)));
@@ -273,7 +276,7 @@ impl Plan {
             return Err(Halt::Wait(format!("there is no CA in {}", self.setup.operator().display())));
         }
         if let Some(earlier) = self.others[..self.position].iter().find(|other| self.setup.is_waiting(&other.name)) {
-            return Err(Halt::Wait(format!("{} has to join first", earlier.name)));
+            return Err(Halt::Wait(format!("{} must join first", earlier.name)));
         }
         let halt = |error: SetupError| match &error {
             SetupError::Client(

@@ -54,7 +54,8 @@ pub fn check_zone(zone: &str) -> Result<(), SetupError> {
     if node::is_zone(zone) {
         return Ok(());
     }
-    Err(SetupError::invalid(format!("invalid --zone {zone}: no such zone")).hint("use a name such as Europe/Berlin"))
+    Err(SetupError::invalid(format!("invalid --zone {zone}: unknown time zone"))
+        .hint("use a name such as Europe/Berlin"))
 }
 
 /// Checks that `peer` is a host and a port.

@@ -1,4 +1,4 @@
-//! The job: the program and all processes that it starts. The supervisor signals, pauses and stops them.
+//! A job is the program and all processes that it starts. The supervisor signals, pauses and stops these processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

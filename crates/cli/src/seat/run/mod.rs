@@ -169,7 +169,7 @@ impl Run {
         let mut seen = BTreeSet::new();
         if let Some(name) = self.name.iter().find(|name| !seen.insert(*name)) {
             // Two jobs that each hold one seat of a type, and wait for a second one, could deadlock.
-            return Err(Failure::usage(format!("seat type {name} is given more than once")));
+            return Err(Failure::usage(format!("seat type {name} is specified more than once")));
         }
         let mut request = self.options.request(None);
         request.program = self.vendor.program()?;
@@ -257,7 +257,7 @@ impl Run {
             holder.job_ended.cancel();
             job.wait_for_late_signal().await;
             sleep(MAX_RELEASE_AFTER_SIGNAL).await;
-            messages::say("warning: cannot return the seat in time; it will expire with its lease");
+            messages::say("warning: cannot return the seat in time; it will be freed when its lease expires");
         };
         tokio::select! {
             _ = hold => {}

@@ -1,4 +1,4 @@
-//! Finds out which signals the program has already received, so that none is delivered twice.
+//! Determines which signals the program has already received, so that none is delivered twice.
 //!
 //! A signal for the wrapper alone (`kill PID`) must be forwarded. A signal for its process group (Ctrl-C, `kill %1`,
 //! `timeout`) or for every process (systemd, Slurm) reaches the program directly. The receiver of a signal cannot tell

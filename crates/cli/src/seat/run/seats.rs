@@ -87,7 +87,7 @@ pub(super) async fn release_all(seats: Vec<Seat>) {
 async fn release(seat: Seat) {
     let id = seat.details().seat;
     if let Err(error) = seat.release().await {
-        say(&format!("warning: cannot return seat {id}, which will expire with its lease: {error}"));
+        say(&format!("warning: cannot return seat {id}, which will be freed when its lease expires: {error}"));
     }
 }
 

@@ -1,4 +1,5 @@
-//! The wrapper: the process that the user started. It forwards signals to the supervisor and exits with its status.
+//! The wrapper is the process that the user started. It forwards signals to the supervisor and exits with the
+//! supervisor's exit status.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt as _;
