@@ -1,10 +1,10 @@
 //! The slave agent: measures what is appended to files and reports each byte exactly once, even after a crash.
 //!
-//! A scan yields the new offset of every file and the report rows for the difference. Both are written to the `spool`
-//! in one synced write. A report keeps its epoch and sequence until the cluster confirms that it is counted, and is
-//! sent again after a crash, a timeout or an ambiguous response. The agent reads only as much of a file as it needs to
-//! recognize it and to find its holes, and never sends a file's content. Only license usage logs (`usage_log`) are read
-//! line by line.
+//! A scan yields the new offset of every file and report rows for the data appended since the previous scan. Both are
+//! written to the `spool` in one synced write. A report keeps its epoch and sequence number until the cluster
+//! acknowledges it, and is resent after a crash, a timeout or an ambiguous response. The agent reads only as much of a
+//! file as it needs to recognize it and to find its holes, and never sends a file's content. Only license usage logs
+//! (`usage_log`) are read line by line.
 //!
 //! The agent also reads other license servers (`source`) and reports their licenses and usage.
 //!

@@ -1,8 +1,8 @@
-//! Failed attempts to reach a node, and their kinds.
+//! Describes and classifies failed attempts to reach a node.
 //!
 //! Callers construct and destructure [`Attempt`], so it cannot gain a field. Instead, the client classifies a failure
-//! by the type of its cause and starts [`Attempt::why`] with its own label for that kind. Only this module writes and
-//! reads the labels, so the kind does not depend on how a library words its errors.
+//! by the type of its cause and prefixes [`Attempt::why`] with a fixed label for that kind of failure. Only this module
+//! writes and reads the labels, so the kind does not depend on how a library words its errors.
 
 use std::error::Error;
 use std::io;

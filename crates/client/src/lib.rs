@@ -1,5 +1,5 @@
 //! An HTTP client for the native API of Quartermaster, for programs that report usage or automate a cluster. It takes a
-//! list of nodes, fails over between them, and retries without applying a write twice. The command line uses it too.
+//! list of nodes, fails over between them, and retries without applying a write twice. The CLI is built on it.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quartermaster_client::ClientError> {
@@ -12,16 +12,18 @@
 //! # Ok(()) }
 //! ```
 //!
-//! [`Client::send`] reaches every other route, and [`Reply::read`] reads its response as one of the [`types`].
+//! Use [`Client::send`] for routes without a dedicated method, and [`Reply::read`] to deserialize the response into one
+//! of the [`types`].
 //!
 //! Guarantees:
 //!
 //! * A request goes to the node that responded last. If that node cannot be reached, responds with 502, 503 or 504, or
-//!   does not respond within `ClientConfig::attempt_timeout`, the next node is tried, until `ClientConfig::timeout`.
+//!   does not respond within `ClientConfig::attempt_timeout`, the client tries the next node. It gives up after
+//!   `ClientConfig::timeout`.
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
 //!   applied only once.
-//! * A host name is looked up by the operating system, which may take as long as `ClientConfig::timeout`. After that, the
-//!   process uses the last address whenever a lookup fails or is slow.
+//! * Host names are resolved by the operating system. The first lookup may take up to `ClientConfig::timeout`. From then
+//!   on, the last known address is used whenever a lookup fails or is slow.
 //! * If the nodes request a delay (`Retry-After`), the client waits that long before it tries them again.
 //! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
 //!
@@ -60,8 +62,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! `quartermaster agent` runs this loop with reports that it keeps on disk. [`Client::take_seat`] holds a floating seat;
-//! with [`SeatRequest::licensed`], it also verifies that your own licenses grant it.
+//! `quartermaster agent` runs this loop and stores its pending reports on disk. [`Client::take_seat`] holds a floating
+//! seat; with [`SeatRequest::licensed`], it also verifies that your own licenses grant it.
 
 #![warn(missing_docs)]
 
@@ -262,7 +264,7 @@ impl Client {
     pub fn with_proxy(config: ClientConfig, proxy: Option<Proxy>) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
         if !(1..=MAX_NODES).contains(&nodes.len()) {
-            return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, but got {}", nodes.len())));
+            return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, found {}", nodes.len())));
         }
         if config.credential != Credential::None
             && let Some(open) = nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node))

@@ -1,5 +1,5 @@
-//! Schedules usage reports. After a success, the next report is sent when the cluster requests it. After a failure,
-//! exponential backoff is used.
+//! Schedules usage reports. After a success, the next report is sent after the interval that the cluster specifies.
+//! After a failure, exponential backoff is used.
 
 use std::time::Duration;
 

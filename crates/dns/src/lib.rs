@@ -1,8 +1,9 @@
 //! Host name resolution that tolerates a slow or failing name server.
 //!
-//! The system resolver waits 5 seconds for a dead name server before it tries the next one, which exceeds our connect
-//! timeout. Each lookup therefore runs on its own thread and continues after its caller gives up, and a name's last
-//! known addresses are used until there are newer ones. An outdated address is harmless, because TLS verifies the peer.
+//! The system resolver waits 5 seconds for a dead name server before it tries the next one. That is longer than our
+//! connect timeout. Each lookup therefore runs on its own thread and continues after its caller gives up, and a name's
+//! last known addresses are used until a lookup succeeds. An outdated address is harmless, because TLS verifies the
+//! peer.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};

@@ -42,7 +42,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
             Err(error) => {
                 let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
                 let what =
-                    format!("not UTF-8 in line {line} (possibly Windows-1252 or another code page); save it as UTF-8");
+                    format!("not UTF-8 on line {line} (possibly Windows-1252 or another code page); save it as UTF-8");
                 Err(EncodingError(what.into()))
             }
         },
@@ -255,7 +255,7 @@ mod tests {
     #[test]
     fn errors_name_the_unsupported_format() {
         for (bytes, what) in [
-            (&b"a = 1\nlabel = \"B\xe4r\""[..], "not UTF-8 in line 2"),
+            (&b"a = 1\nlabel = \"B\xe4r\""[..], "not UTF-8 on line 2"),
             (b"a\0=\0b\0", "UTF-16 without a byte-order mark"),
             (b"\0a\0=\0b", "UTF-16 without a byte-order mark"),
             (b"\xff\xfea", "damaged UTF-16"),

@@ -2,7 +2,8 @@
 //!
 //! A pattern with brackets or braces also matches its own literal text, because real files have such names.
 //!
-//! globset is not used: its `?` and `[…]` match a byte, so they would miss names such as `ä.log`.
+//! globset is not used: its `?` and `[…]` match a single byte rather than a character, so they would miss names such as
+//! `ä.log`.
 
 use std::ops::RangeInclusive;
 

@@ -293,7 +293,7 @@ impl Watch {
         let labelled = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
         if watch.format.is_some() && (labelled || !watch.sourcetypes.is_empty()) {
             return Err(refused(
-                "sourcetype, host and index come from the log's lines; remove these settings".to_owned(),
+                "sourcetype, host and index are read from the log itself; remove these settings".to_owned(),
             ));
         }
         if watch.format.is_none() && watch.existing.unwrap_or(existing) == Existing::Recent {
@@ -313,7 +313,7 @@ impl Watch {
         sourcetypes.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
         let names = [&label.sourcetype, &label.host, &label.index];
         if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > MAX_LABEL_BYTES) {
-            return Err(refused(format!("a name is longer than {MAX_LABEL_BYTES} bytes")));
+            return Err(refused(format!("a sourcetype, host or index is longer than {MAX_LABEL_BYTES} bytes")));
         }
         let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
         let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));

@@ -1,7 +1,7 @@
 //! Converts a watched path to an absolute path without `..` components.
 //!
-//! That path identifies the watch in the agent's state and names its files in reports, so it must not depend on the
-//! directory in which the agent was started.
+//! The result identifies the watch in the agent's state and appears in the file names in reports, so it must not depend
+//! on the directory in which the agent was started.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};

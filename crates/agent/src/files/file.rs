@@ -1,8 +1,8 @@
 //! Identifies a file and determines how much of it is new. A file is recognized by its device and inode, its creation
 //! time, and fingerprints of its first bytes and of the last counted bytes.
 //!
-//! As long as a file only grows, little more than the fingerprints is read: the amount of new data follows from the
-//! file's size and holes.
+//! As long as a file only grows, the agent reads little more than the fingerprinted bytes, and derives the amount of
+//! new data from the file's size and holes.
 
 use std::fs::Metadata;
 use std::io;

@@ -1,5 +1,6 @@
 //! Distinguishes a file's data from its holes. A hole appears when a program writes beyond the end of a file, for
-//! example when its log is truncated and was not opened in append mode. Nobody wrote those bytes, so they do not count.
+//! example when its log is truncated and was not opened in append mode. The bytes in a hole were never written, so they
+//! are not counted.
 //!
 //! The file system reports data ranges in whole blocks. Within the first and last block, and on file systems without
 //! hole support, a long run of NUL bytes next to the data is treated as a hole.

@@ -1,5 +1,5 @@
 //! All of the agent's operations on watched files and directories. Other programs may change the files between any two
-//! operations, which tests simulate through a hook.
+//! operations. Tests simulate this through a hook.
 
 use std::fs::{self, Metadata, OpenOptions, ReadDir};
 use std::io;

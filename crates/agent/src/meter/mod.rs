@@ -1,4 +1,5 @@
-//! Turns scans into reports: writes each scan's offsets and rows to the spool together, and seals rows into reports.
+//! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
+//! reports.
 
 pub(crate) mod resending;
 pub(crate) mod sending;

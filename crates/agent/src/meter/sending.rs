@@ -2,7 +2,7 @@
 //!
 //! The spool records each report before it is first sent. If the cluster has already seen a report, then either we sent
 //! it and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence
-//! number. In the second case, the report is renumbered into a new epoch that the other copy does not have.
+//! number. In the second case, the report is renumbered in a new epoch, which the other copy does not use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -226,7 +226,7 @@ impl Meter {
                     sequence = report.sequence,
                     bytes,
                     reason,
-                    "a report can never be counted and was moved to {REFUSED}"
+                    "a report was permanently rejected and moved to {REFUSED}"
                 );
                 Ok(true)
             }

@@ -1,8 +1,9 @@
 //! Determines how much of a file's content has already been counted in another file, which may no longer exist. This
 //! happens when a log is copied, rotated, edited, restored or moved, or its disk is remounted.
 //!
-//! Both content and location matter. One identical kilobyte identifies a log wherever the file is. A shorter match
-//! could be a coincidence, so it only counts if the file is named after the other one.
+//! Both content and location matter. One kilobyte of identical content is enough to identify a log, regardless of its
+//! location. A shorter match could be a coincidence, so it is only accepted if one file's name is derived from the
+//! other's.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

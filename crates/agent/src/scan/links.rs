@@ -1,7 +1,7 @@
-//! Remembers where a file behind a symbolic link really is.
+//! Tracks the real path of a file that is watched through a symbolic link.
 //!
 //! Log rotation happens next to the link's target, and the link may point elsewhere by the next scan. A running agent
-//! still has the file open then, but one that has restarted needs the real path to find it.
+//! still has the old file open, but a restarted agent needs the real path to find it.
 //!
 //! The path is stored as a [`Tracked`] entry without content, under [`FileId::of_link_target`]. Older versions ignore
 //! such an entry, so they can still read the state.

@@ -1,4 +1,5 @@
-//! Searches nearby directories for a file that no watch matches anymore. Each directory is read once per scan.
+//! Searches nearby directories for a tracked file that no longer matches any watch. Each directory is read once per
+//! scan.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

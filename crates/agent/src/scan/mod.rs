@@ -1,4 +1,5 @@
-//! Finds new data in the watched files. A scan has no side effects: it only produces steps for the spool.
+//! Finds new data in the watched files. A scan has no side effects: it only produces state changes (steps) to be
+//! written to the spool.
 
 mod contents;
 mod links;

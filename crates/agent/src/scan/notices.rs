@@ -45,9 +45,9 @@ impl Notices {
         for ((index, skipped), (files, bytes)) in std::mem::take(&mut self.existing) {
             let watch = &watches[index];
             let effect = if skipped {
-                "it is not counted"
+                "this content is not counted"
             } else {
-                "it is counted for today; use --existing skip at the first start to avoid that"
+                "this content counts as today's usage; to avoid that, pass --existing skip on the first run"
             };
             tracing::warn!(
                 watch = watch.name,

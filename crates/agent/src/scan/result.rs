@@ -115,7 +115,7 @@ impl<'a> ScanResult<'a> {
         files.sort_unstable();
         // files that were deleted for certain precede those whose disk may be mounted again
         contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
-        tracing::debug!(files = excess, "forgetting deleted files; they will be counted again if they are restored");
+        tracing::debug!(files = excess, "no longer tracking some deleted files; they will be recounted if restored");
         contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
     }
 

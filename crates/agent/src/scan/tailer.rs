@@ -1,5 +1,6 @@
 //! Scans the watched files to find those that have grown or are new, rewritten, moved or missing, and counts their new
-//! bytes. A scan does not change the agent's state; its steps are applied once they are on disk.
+//! bytes. A scan does not change the agent's state; the resulting steps are applied only after they have been written
+//! to disk.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

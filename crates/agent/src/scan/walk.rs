@@ -1,7 +1,7 @@
 //! Finds the files that match the watch patterns.
 //!
-//! Symbolic links to files are followed. Links to directories are not, because they could form a cycle, unless a
-//! pattern names them. A file with several names counts once, under the name found first.
+//! Symbolic links to files are followed. Links to directories could form a cycle, so they are only followed if a
+//! pattern names them. A file with several names is counted once, under the first name found.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -130,7 +130,7 @@ impl Walk {
     fn add(&mut self, path: &Path, about: &fs::Metadata) {
         self.matches = true;
         if self.files.len() >= MAX_FILES {
-            self.complain(path, format!("limit of {MAX_FILES} files reached; split them among several agents"));
+            self.complain(path, format!("limit of {MAX_FILES} files reached; split the files among several agents"));
         } else if self.ids.insert(FileId::from_metadata(about)) {
             self.files.push(FoundFile::new(path.to_owned(), about, self.watch));
         }

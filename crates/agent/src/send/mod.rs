@@ -1,7 +1,7 @@
 //! The agent's connection to the cluster: its login, the configured nodes, and the members learned from the cluster.
 //!
-//! The configured nodes are tried first. If none of them responds, the agent tries the nodes that were members at its
-//! last report, so it keeps working after all configured nodes have been replaced.
+//! The configured nodes are tried first. If none of them responds, the agent tries the nodes that were members when it
+//! last reported. This keeps the agent working after all configured nodes have been replaced.
 
 pub(crate) mod login;
 

@@ -1,5 +1,5 @@
-//! Reads other license servers through their documented APIs, using only GET, and builds a vendor-neutral report of
-//! each.
+//! Reads other license servers through their documented APIs, using only GET requests, and builds a vendor-neutral
+//! report for each server.
 //!
 //! Only known fields are copied. Responses are never logged or quoted, because some contain the license text.
 

@@ -1,4 +1,5 @@
-//! Parses only the named fields of a response. A full JSON tree could take a hundred times the response's size.
+//! Parses only the named fields of a response. A full JSON tree could use a hundred times as much memory as the
+//! response itself.
 
 use std::fmt;
 

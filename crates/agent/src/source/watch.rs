@@ -40,7 +40,7 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
             let why = round(reader, &mut login, cluster).await.map_or_else(|error| error.to_string(), |read| read.why);
             match why.as_str() {
                 same if same == last_logged => {}
-                "" => tracing::info!(source = reader.config.name, "the source is being read and reported again"),
+                "" => tracing::info!(source = reader.config.name, "monitoring of the source has resumed"),
                 why => {
                     tracing::warn!(source = reader.config.name, why, "cannot fully read or report the source")
                 }

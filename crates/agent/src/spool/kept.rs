@@ -2,8 +2,9 @@
 //! backup loses these reports, so the agent sends them again.
 //!
 //! The reports are stored in segment files, with one frame appended per response. Segments are deleted whole, oldest
-//! first, when a backup covers them, when they are too old to count on their day, or when pending reports need the
-//! space. The files are only read after a restore, and to learn what the first and last segments cover.
+//! first, when a backup covers them, when their reports are too old to be counted on the original day, or when pending
+//! reports need the space. The files are only read after a restore, and to determine which reports the first and last
+//! segments contain.
 
 use std::collections::VecDeque;
 use std::io;
@@ -102,7 +103,7 @@ pub(crate) struct Kept {
 impl Kept {
     pub(crate) fn open(disk: Disk, spool_bytes: u64, resend_to: u64) -> Kept {
         let files = disk.files(PREFIX).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot list the reports kept for a restore");
+            tracing::warn!(%error, "cannot list the acknowledged reports retained for resending after a restore");
             Vec::new()
         });
         let number = |(name, size): (String, u64)| Some((name.strip_prefix(PREFIX)?.parse().ok()?, size));
@@ -138,7 +139,7 @@ impl Kept {
                 if !std::mem::replace(&mut self.is_failing, true) {
                     tracing::error!(
                         %error,
-                        "cannot keep counted reports; they may be missing if the cluster is restored"
+                        "cannot retain acknowledged reports; they may be lost if the cluster is restored from a backup"
                     );
                 }
                 return;
@@ -209,7 +210,7 @@ impl Kept {
         if let Some(first) = self.segments.front() {
             if first.number <= self.resend_to {
                 tracing::warn!(
-                    "deleted reports that a restored cluster may have lost, because they are too old or the spool is full"
+                    "deleted reports not yet resent to the restored cluster: they are too old or the spool is full"
                 );
             }
             self.remove(first.number);
@@ -219,7 +220,7 @@ impl Kept {
     pub(crate) fn remove(&mut self, number: u64) {
         self.segments.retain(|segment| segment.number != number);
         if let Err(error) = self.disk.remove(&name(number)) {
-            tracing::warn!(%error, "cannot delete kept reports that are no longer needed");
+            tracing::warn!(%error, "cannot delete retained reports that are no longer needed");
         }
     }
 
@@ -306,7 +307,7 @@ fn name(number: u64) -> String {
 fn read(disk: &Disk, number: u64) -> Vec<Frame> {
     let name = name(number);
     let bytes = disk.read(&name).unwrap_or_else(|error| {
-        tracing::warn!(%error, name, "cannot read the reports kept for a restore");
+        tracing::warn!(%error, name, "cannot read the acknowledged reports retained for resending after a restore");
         None
     });
     let bytes = bytes.unwrap_or_default();
@@ -328,7 +329,7 @@ fn read(disk: &Disk, number: u64) -> Vec<Frame> {
         }
     }
     if skipped > 0 {
-        tracing::warn!(name, bytes = skipped, "some of the reports kept for a restore are damaged");
+        tracing::warn!(name, bytes = skipped, "some reports retained for resending after a restore are damaged");
     }
     found
 }

@@ -1,6 +1,6 @@
-//! Remembers on disk which cluster the agent reports to, and the clusters from which that one was restored. After a
-//! restore, the agent resends its kept reports and never returns to a node of the old cluster, unless an operator
-//! deletes the file.
+//! Persists the id of the cluster that the agent reports to, and the ids of the clusters it was restored from. After a
+//! restore, the agent resends its retained reports and never reports to the old cluster again, unless an operator
+//! deletes the `cluster` file.
 
 use std::io;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
-//! The agent's state on disk: one file of frames. The first frame holds the whole state, and each later frame holds a
-//! group of steps. Since all steps of a frame are written in one sync, offsets, reports and acknowledgements stay
-//! consistent.
+//! The agent's state on disk: a single file that consists of frames. The first frame holds the whole state, and each
+//! later frame holds a group of state changes (steps). Since all steps of a frame are written in one sync, offsets,
+//! reports and acknowledgements stay consistent.
 //!
-//! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame, at the
-//! end; it is ignored. Any other error means that the file is damaged and the state is lost.
+//! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame at the end
+//! of the file. That frame is ignored. Any other error means that the file is damaged and the state is lost.
 
 pub(crate) mod disk;
 pub(crate) mod frames;
@@ -111,7 +111,7 @@ impl Spool {
         if let Some(why) = &lost {
             tracing::error!(
                 why,
-                "the spool is lost; starting a new epoch. The files' current content is treated as counted, and usage \
+                "cannot recover the spool; starting a new epoch. Existing file content is treated as counted, and usage \
                      that was measured but not yet reported is lost"
             );
         }

@@ -1,5 +1,6 @@
 //! The agent's persistent state: each file's counted offset, usage that has been measured but not reported, and reports
-//! that have not been acknowledged. It only changes through steps, each of which is on disk before it is applied.
+//! that have not been acknowledged. The state is only modified through steps, which are written to disk before they are
+//! applied.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;

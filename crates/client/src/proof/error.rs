@@ -111,8 +111,8 @@ impl fmt::Display for ProofError {
             ProofError::NewerRelease { license, releases_until } => {
                 write!(
                     f,
-                    "license {license} covers versions released until {releases_until}, but this one is newer: wait \
-                     for a seat of a newer license if there is one, or ask the vendor to extend this license"
+                    "license {license} covers versions released until {releases_until}, but this version is newer: \
+                     wait for a seat under a newer license, if one is installed, or ask the vendor to extend this license"
                 )
             }
             ProofError::Overused { held, licensed } => {

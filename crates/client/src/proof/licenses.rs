@@ -1,4 +1,4 @@
-//! Verifies the vendor's part of a proof: the licenses and what they grant in total.
+//! Verifies the vendor's part of a proof: the licenses and their combined entitlements.
 
 use std::collections::{BTreeMap, BTreeSet};
 

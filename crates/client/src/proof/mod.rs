@@ -1,4 +1,4 @@
-//! Verifies that a seat is held under the licenses of a program's vendor. `docs/vendors.md` describes the steps.
+//! Verifies that a seat is held under licenses issued by the program's vendor. `docs/vendors.md` describes the steps.
 
 mod error;
 mod licenses;

@@ -23,7 +23,7 @@ pub struct LoginAnswer {
     pub notices: Vec<String>,
 }
 
-/// The user that a credential belongs to.
+/// The authenticated user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -105,11 +105,11 @@ pub struct Rights {
     pub groups: Vec<String>,
     /// The combined rights of the user's roles and groups.
     pub rights: Vec<String>,
-    /// The same rights in each vendor's terms, keyed by product.
+    /// The user's rights in each vendor's terminology, keyed by product.
     pub dialects: BTreeMap<String, ProductRights>,
 }
 
-/// A user's rights in the terms of one product.
+/// A user's rights, expressed in one product's terminology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -127,7 +127,7 @@ pub struct ProductRights {
 pub struct KnownRight {
     /// The name of the right.
     pub name: String,
-    /// The privileges that require this right, keyed by product.
+    /// The vendor privileges that require this right, keyed by product.
     pub dialects: BTreeMap<String, Vec<String>>,
 }
 
@@ -224,7 +224,7 @@ string_enum! {
         Session = "session",
         /// API access by a program.
         Api = "api",
-        /// A seat. The token is valid as long as the seat is held.
+        /// A token for a seat, valid as long as the seat is held.
         Seat = "seat",
     }
 }

@@ -9,7 +9,8 @@ use super::Severity;
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Attention {
-    /// The problems, most severe first. If there are many of one kind, the last item summarizes the rest.
+    /// The problems, most severe first. If there are many problems of one kind, the last item of that kind summarizes
+    /// those that are not listed.
     pub items: Vec<AttentionItem>,
 }
 
@@ -18,8 +19,8 @@ pub struct Attention {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct AttentionItem {
-    /// `ERROR` already has consequences, `WARN` will have consequences unless someone acts, and `INFO` is
-    /// informational.
+    /// The severity: `ERROR` if the problem already has an impact, `WARN` if it will unless action is taken, and `INFO`
+    /// if it is only informational.
     pub severity: Severity,
     /// A machine-readable kind: a message category, or an identifier such as `no_backup`.
     pub kind: String,

@@ -15,7 +15,7 @@ pub struct Backups {
     pub last: Option<Backup>,
     /// The most recent scheduled backup; null if there is none.
     pub last_scheduled: Option<Backup>,
-    /// The successfully verified backup with the newest records; null if there is none.
+    /// The most up-to-date backup that passed verification; null if there is none.
     pub last_good: Option<Backup>,
 }
 
@@ -47,6 +47,6 @@ pub struct Backup {
 pub struct Ancestor {
     /// The id of the original cluster.
     pub cluster_id: String,
-    /// The sequence number of the last record that was restored from it.
+    /// The sequence number of the last record that was restored from the original cluster.
     pub seq: u64,
 }

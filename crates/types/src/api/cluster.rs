@@ -21,14 +21,14 @@ pub struct Cluster {
     pub node: u64,
     /// The id of the leader; null if no leader is known.
     pub leader: Option<u64>,
-    /// Time since a majority last confirmed a leader to the responding node, in milliseconds. Absent while the cluster
-    /// has a quorum and accepts writes.
+    /// Time since the responding node last knew of a leader confirmed by a majority, in milliseconds. Absent while the
+    /// cluster has a quorum and accepts writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorum_lost_ms: Option<u64>,
     /// True if the responding node was removed from the cluster; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
-    /// The Raft term. Responses to queries with `at` report 0, which is never a leader's term.
+    /// The Raft term. It is 0, which is never a leader's term, if the request specifies `at`.
     pub term: u64,
     /// The members of the cluster.
     pub members: Vec<Member>,
@@ -38,10 +38,10 @@ pub struct Cluster {
     pub digest: String,
     /// The current cluster time.
     pub time: Timestamp,
-    /// Offset of the clocks of a majority of nodes from cluster time, in milliseconds; positive if the clocks are
-    /// ahead. Null unless a majority of the clocks agree.
+    /// Offset of the nodes' clocks from cluster time, in milliseconds; positive if the clocks are ahead. Null unless a
+    /// majority of the clocks agree.
     pub clocks_ahead_ms: Option<i64>,
-    /// True if cluster time is so far off that an administrator must set it.
+    /// True if cluster time is so inaccurate that an administrator must set it.
     #[serde(default)]
     #[cfg_attr(feature = "server", schema(value_type = bool, required = true))]
     pub must_set_time: bool,
@@ -96,7 +96,7 @@ pub struct Member {
     pub api: String,
     /// Time since the last contact with the node, in milliseconds.
     pub last_contact_ms: Option<u64>,
-    /// The time since which the responding node has been unable to reach this node; absent while it is reachable.
+    /// The time at which this node became unreachable from the responding node; absent while it is reachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down_since: Option<Timestamp>,
     /// The software version that the node runs, if known.
@@ -105,7 +105,7 @@ pub struct Member {
     /// The newest rules version that the node supports, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest_rules: Option<u32>,
-    /// The earliest expiry of the node's certificates from the cluster's CA, if known.
+    /// The earliest expiry time among the node's certificates issued by the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
     /// Offset of the node's clock from cluster time in milliseconds, if known; positive if the clock is ahead.
@@ -143,10 +143,10 @@ pub struct Member {
     /// The names of the first few damaged files on the node; absent if none are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<String>,
-    /// The reason why the leader cannot send the snapshot that the node needs; otherwise absent.
+    /// The error that prevents the leader from sending the node a snapshot that it needs; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_error: Option<String>,
-    /// Present if the node has dropped days that are still within `retention_days`.
+    /// Present if the node has dropped records from days that are still within `retention_days`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
     /// Present if the node's disk is too small for the configured retention. Reported since version 0.4.
@@ -179,7 +179,8 @@ pub struct DiskForecast {
     pub days_left: u32,
     /// The journal's recent growth in bytes per day.
     pub bytes_per_day: u64,
-    /// True if the node will then drop its oldest usage records and keep running, false if it will stop.
+    /// True if the node will drop its oldest usage records and keep running when the disk fills up, false if it will
+    /// stop.
     pub drops_records: bool,
 }
 
@@ -196,7 +197,7 @@ pub struct ShortPast {
     pub audit_bytes: u64,
     /// The size limit for all records.
     pub retention_bytes: u64,
-    /// True if the days were dropped because a disk was nearly full, and not because of `retention_bytes`.
+    /// True if the records were dropped because a disk was nearly full, rather than because of `retention_bytes`.
     #[serde(default)]
     pub dropped_for_room: bool,
 }
@@ -206,7 +207,7 @@ pub struct ShortPast {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct OpenTicket {
-    /// The id that the new node will get.
+    /// The id that will be assigned to the new node.
     pub node: u64,
     /// The time at which the ticket expires.
     pub expires: Timestamp,
@@ -217,7 +218,7 @@ pub struct OpenTicket {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Ticket {
-    /// The id that the new node will get.
+    /// The id that will be assigned to the new node.
     pub node: u64,
     /// The cluster id.
     pub cluster_id: String,
@@ -239,7 +240,7 @@ string_enum! {
         Follower = "follower",
         /// The node receives the log but does not vote.
         Learner = "learner",
-        /// The role is unknown, because the query is about the past and the journal does not record roles.
+        /// The role is unknown, because the request is for an earlier state and the journal does not record roles.
         Unknown = "unknown",
     }
 }

@@ -15,7 +15,7 @@ pub struct ErrorResponse {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ErrorDetail {
-    /// A stable, machine-readable code. The `Refusal` type lists the codes for requests that a rule refuses.
+    /// A stable, machine-readable code. The `Refusal` type lists the codes used when a rule refuses a request.
     pub code: String,
     /// A human-readable message.
     pub message: String,

@@ -45,7 +45,7 @@ events! {
     CalendarChanged { day: Date, ends: Timestamp }
     /// A marker at which all nodes compare their state.
     StateMarked {}
-    /// A ticket was created that lets a node join.
+    /// A join ticket was created for a new node.
     TicketCreated { node: u64, expires: Timestamp }
     /// Tickets expired or were revoked.
     TicketsEnded { nodes: Vec<u64> }
@@ -60,9 +60,9 @@ events! {
     /// A backup completed or failed.
     BackupEnded { backup: Backup }
 
-    /// An issuer's key was trusted.
+    /// An issuer's key was added to the trusted keys.
     KeyTrusted { key: EventKey }
-    /// An issuer's key was distrusted.
+    /// An issuer's key was marked as untrusted.
     KeyDistrusted { key: String }
     /// A license was installed.
     LicenseInstalled { license: EventLicense }
@@ -100,17 +100,17 @@ events! {
     EpochClosed { slave: String, epoch: String }
     /// A license day ended.
     DayClosed { day: Date, totals: DayTotals, bulk_head: String, next_day: Date }
-    /// The totals of a day that was changed by late reports became final.
+    /// A day's totals were finalized after late reports had changed them.
     DaySettled { day: Date, totals: DayTotals }
     /// A slave's label was changed.
     SlaveEdited { slave: String, label: String }
-    /// A slave was forgotten.
+    /// A slave was removed from the list of known slaves.
     SlaveForgotten { slave: String }
     /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// An agent read a source, or failed to read it.
     SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
-    /// A source was forgotten.
+    /// A source was removed from the list of monitored sources.
     SourceForgotten { source: String }
 
     /// A user was created or changed.
@@ -136,7 +136,7 @@ events! {
     TokenPut { token: EventToken }
     /// Tokens expired or were revoked.
     TokensEnded { ids: Vec<u64> }
-    /// Tokens were used. The use of each is recorded at most once an hour.
+    /// Tokens were used. Each token's use is recorded at most once an hour.
     TokensUsed { ids: Vec<u64> }
     /// A user was temporarily locked out from an address.
     LockedOut { user: String, address: String, until: Timestamp }
@@ -159,7 +159,7 @@ events! {
     }
     /// A heartbeat renewed a lease.
     SeatKept { seat: u64, until: Timestamp }
-    /// A seat got a new token.
+    /// A new token was issued for a seat.
     SeatClaimed { seat: u64, token_id: u64, token_version: u32, until: Timestamp }
     /// A seat was borrowed.
     SeatBorrowed { seat: u64, until: Option<Timestamp> }
@@ -173,7 +173,7 @@ events! {
     SeatsReserved { r#type: String, r#for: String, seats: u64 }
     /// A seat type's rules were changed. The event contains the new rules.
     SeatRulesSet { r#type: String, rules: SeatRules }
-    /// A job was submitted on a seat.
+    /// A job was submitted in a seat's session.
     WorkAsked {
         work: u64, key: String, seat: u64, user: String, r#type: String, kind: String, label: String, bytes: u64,
         run_ms: u64, ends: Option<Timestamp>,
@@ -234,7 +234,7 @@ pub enum EventTerm {
     Other(BTreeMap<String, serde_json::Value>),
 }
 
-/// A license series, which comprises all issues of one license.
+/// A license series, which comprises all revisions of one license.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

@@ -37,7 +37,7 @@ pub struct JournalChain {
     pub seq: u64,
     /// The head of the audit chain in hex, recomputed from all audit records up to this position.
     pub audit: String,
-    /// The digest stored with the record; null if retention has dropped the record.
+    /// The digest stored with the record; null if the record is no longer retained.
     pub digest: Option<String>,
 }
 
@@ -70,8 +70,8 @@ pub struct Digest {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct JournalPage {
-    /// The cluster id. Pass it as `cluster` in the next request, because the same positions refer to different records
-    /// after a restore. Not reported by version 0.1.
+    /// The cluster id. Pass it as `cluster` in the next request to detect a restore, after which the same positions
+    /// refer to different records. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = String, required = true))]
     pub cluster_id: Option<String>,
     /// The records in journal order.
@@ -107,7 +107,7 @@ pub struct Origin {
 pub struct Asked {
     /// The name of the object that the request concerned.
     pub object: String,
-    /// The amounts that were requested.
+    /// The requested amounts, keyed by name.
     pub numbers: BTreeMap<String, u64>,
 }
 
@@ -165,9 +165,11 @@ pub struct JournalRecord {
 pub struct Explanation {
     /// A sentence that describes the deciding rule.
     pub rule: String,
-    /// The values that the rule used at the time. `NAME_not_shown` is the number of rows omitted from the table `NAME`.
+    /// The values on which the decision was based. `NAME_not_shown` is the number of rows omitted from the table
+    /// `NAME`.
     pub numbers: BTreeMap<String, u64>,
-    /// The state right after the record, as tables of flat objects such as `holders`, `pools` and `licenses`.
+    /// The state immediately after the record was applied, as tables of flat objects such as `holders`, `pools` and
+    /// `licenses`.
     pub then: BTreeMap<String, Vec<Value>>,
     /// Changes that would have satisfied the rule or avoided a warning. Another rule might still have refused the
     /// request.
@@ -186,7 +188,7 @@ string_enum! {
         Done = "done",
         /// A rule refused the command.
         Refused = "refused",
-        /// The command repeated a request that an earlier record had already decided.
+        /// The command was a duplicate of a request whose outcome is in an earlier record.
         Repeated = "repeated",
     }
 }
@@ -206,7 +208,7 @@ string_enum! {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct RecordedRefusal {
-    /// One of the codes of `Refusal`.
+    /// One of the error codes listed in `Refusal`.
     pub code: String,
     /// A human-readable message.
     pub message: String,

@@ -20,9 +20,9 @@ pub struct Key {
     pub label: String,
     /// The public key in PEM format.
     pub public_key: String,
-    /// The time at which the key was trusted.
+    /// The time at which the key was added to the trusted keys.
     pub trusted_since: Timestamp,
-    /// The time at which the key was distrusted; null while it is trusted.
+    /// The time at which the key was marked as untrusted; null while it is trusted.
     pub distrusted_since: Option<Timestamp>,
 }
 
@@ -127,7 +127,7 @@ pub enum Term {
     Level {
         /// The name of the gauge.
         level: String,
-        /// The limit on the sum over all slaves that are not silent; null for no limit.
+        /// The limit on the gauge's total across all slaves, excluding silent ones; null for no limit.
         limit: Option<u64>,
     },
     /// Features that do not belong to a stack.
@@ -140,11 +140,11 @@ pub enum Term {
         /// The cluster name.
         cluster: String,
     },
-    /// The position of the license in a series of issues.
+    /// The position of the license in a series of revisions.
     Issue {
         /// The name of the series.
         series: String,
-        /// The issue number. A higher number supersedes lower ones.
+        /// The issue number. A license supersedes those in its series with lower numbers.
         number: u64,
     },
     /// Conditions under which the vendor's program may run.
@@ -153,12 +153,12 @@ pub enum Term {
         sites: Vec<String>,
         /// The license covers versions released up to this time; null if it covers all versions.
         releases_until: Option<Timestamp>,
-        /// Time for which the program may keep running after its lease has expired, in milliseconds.
+        /// How long the program may keep running after its lease has expired, in milliseconds.
         grace_ms: u64,
-        /// Maximum time for which a seat can be borrowed, in milliseconds; 0 disables borrowing.
+        /// Maximum duration for which a seat can be borrowed, in milliseconds; 0 disables borrowing.
         borrow_ms: u64,
     },
-    /// A term that this version does not know.
+    /// A term that this version does not recognize.
     Other(BTreeMap<String, Value>),
 }
 

@@ -36,7 +36,7 @@ macro_rules! string_enum {
         #[cfg_attr(not(feature = "server"), non_exhaustive)]
         pub enum $name {
             $($(#[$variant_doc])* $variant,)*
-            /// A value that this version does not know.
+            /// A value that this version does not recognize.
             #[default]
             Other,
         }

@@ -53,7 +53,7 @@ pub struct Page<T> {
     pub items: Vec<T>,
     /// The value to pass as `after` to get the next page; `None` on the last page.
     pub next: Option<String>,
-    /// Total number of items in the list; `None` if it is unknown because of a filter.
+    /// Total number of items in the list; `None` if a filter was applied and the total is unknown.
     pub total: Option<usize>,
 }
 

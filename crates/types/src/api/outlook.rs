@@ -34,8 +34,8 @@ pub struct Change {
     pub before: Value,
     /// The value after the write; null if the object would be deleted.
     pub after: Value,
-    /// The start time of a license that is not valid yet, from which `after` applies. Absent if the change is
-    /// immediate.
+    /// The time at which the change takes effect, if it depends on a license that is not valid yet. Absent if the
+    /// change is immediate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
 }
@@ -143,7 +143,7 @@ string_enum! {
         Stack = "stack",
         /// A pool's quota for the current day.
         Pool = "pool",
-        /// The number of warnings that a pool can get before it is in violation.
+        /// The number of warnings that a pool can receive before it is in violation.
         Warnings = "warnings",
         /// The seats of a type.
         Seats = "seats",

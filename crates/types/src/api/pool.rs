@@ -26,8 +26,8 @@ pub struct Pool {
     pub used_bytes: u64,
     /// The GUIDs of the pool's slaves. `*` matches every slave that no other pool of the stack lists.
     pub slaves: Vec<String>,
-    /// Bytes used on the current day, by slave. Beyond 10,000 slaves, use `slaves_after` to get further pages. Omitted
-    /// in lists.
+    /// Bytes used on the current day, by slave. If there are more than 10,000 slaves, use `slaves_after` to get further
+    /// pages. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slaves_used_bytes: Option<BTreeMap<String, u64>>,
     /// The value to pass as `slaves_after` to get the next page of `slaves_used_bytes`; null on the last page.
@@ -69,7 +69,7 @@ pub struct Slave {
     pub label: String,
     /// The state of the slave: `active`, `silent`, `orphan` or `violating`.
     pub state: SlaveState,
-    /// Bytes used on the current license day, including those outside any pool.
+    /// Bytes used on the current license day, including usage outside any pool.
     pub used_bytes: u64,
     /// Number of warnings within the window.
     pub warning_count: u64,
@@ -86,7 +86,7 @@ pub struct Slave {
     pub used_bytes_by_pool: BTreeMap<String, u64>,
     /// Bytes used on the current license day by sourcetypes that the slave's stack does not allow.
     pub disallowed_bytes: u64,
-    /// The slave's features, each with a flag that is true if the feature is enabled.
+    /// Maps each of the slave's features to whether it is enabled.
     pub features: BTreeMap<String, bool>,
     /// The time of the slave's first report.
     pub first_report: Timestamp,
@@ -144,7 +144,7 @@ string_enum! {
         Info = "INFO",
         /// The problem needs attention.
         Warn = "WARN",
-        /// The problem already has consequences.
+        /// The problem already has an impact.
         Error = "ERROR",
     }
 }

@@ -18,13 +18,13 @@ pub struct SeatType {
     pub description: String,
     /// Number of licensed seats.
     pub count: u64,
-    /// Number of seats in use. This can exceed `count` after a license has expired or was removed.
+    /// Number of seats in use. This can exceed `count` after a license expires or is removed.
     pub used: u64,
     /// Number of seats that are not in use.
     pub free: u64,
     /// Number of free seats that are reserved.
     pub kept: u64,
-    /// Number of seats in use that are borrowed.
+    /// Number of borrowed seats, which are included in `used`.
     pub borrowed: u64,
     /// Number of borrow proofs that are still valid although their sessions have ended. They count against
     /// `borrow_seats`. Absent if there are none.
@@ -48,7 +48,7 @@ pub struct SeatType {
     pub audited: bool,
     /// The size threshold for auditing, in bytes, if `audited` is true.
     pub audit_threshold_bytes: u64,
-    /// The expiry time of the type's longest-running license; null if that license is perpetual.
+    /// The time at which the seat type's last license expires; null if that license is perpetual.
     pub expires: Option<Timestamp>,
     /// The rules of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -84,7 +84,7 @@ pub struct SeatRules {
     pub place_ms: u64,
     /// Maximum number of seats that can be borrowed at the same time; 0 disables borrowing.
     pub borrow_seats: u64,
-    /// Maximum time for which a seat can be borrowed, in milliseconds.
+    /// Maximum duration for which a seat can be borrowed, in milliseconds.
     pub borrow_ms: u64,
 }
 
@@ -124,13 +124,13 @@ pub struct Seat {
     pub workers: u64,
     /// The user or group whose reservation the seat counts against.
     pub reservation: Option<String>,
-    /// The time at which the session or the wait began.
+    /// The time at which the session began or the client joined the queue.
     pub since: Timestamp,
     /// Time that the client waited for the seat, in milliseconds.
     pub waited_ms: Option<u64>,
     /// The time of the client's last heartbeat.
     pub last_beat: Option<Timestamp>,
-    /// The time at which the lease expires unless it is renewed. For a borrowed seat, the end of the borrow.
+    /// The time at which the lease expires unless it is renewed. For a borrowed seat, the end of the borrowing period.
     pub ends: Option<Timestamp>,
     /// Time until the next heartbeat is due, in milliseconds from this response. Null for a borrowed seat, which needs
     /// no heartbeats.
@@ -167,13 +167,15 @@ pub struct BorrowAnswer {
     pub seat: Seat,
     /// A signed document that can be verified offline; null if the responding node has no certificate.
     pub proof: Option<BorrowProof>,
-    /// True if the borrow ends earlier than requested because a license expires. Not reported before version 0.3.
+    /// True if the borrowing period was shortened because a license expires before the requested end. Not reported
+    /// before version 0.3.
     #[serde(default)]
     #[cfg_attr(feature = "server", schema(required = true))]
     pub shortened: bool,
 }
 
-/// A signed proof of a borrow. `quartermaster seat verify` needs only the cluster's CA certificate to verify it.
+/// A signed proof that a seat is borrowed. `quartermaster seat verify` needs only the cluster's CA certificate to
+/// verify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -195,7 +197,7 @@ pub struct BorrowProof {
 pub struct SeatDay {
     /// The license day.
     pub day: Date,
-    /// Number of licensed seats after the day's last change.
+    /// Number of licensed seats as of the last change on that day.
     pub count: u64,
     /// Peak number of seats in use.
     pub peak_used: u64,
@@ -222,7 +224,7 @@ pub struct SeatDay {
     pub borrowed: u64,
     /// Total duration of the sessions that ended, in milliseconds.
     pub held_ms: u64,
-    /// Total wait of the queued checkouts that got a seat, in milliseconds.
+    /// Total waiting time of the queued checkouts that got a seat, in milliseconds.
     pub waited_ms: u64,
 }
 

@@ -18,7 +18,8 @@ pub struct SeatProof {
     pub certificate: String,
     /// The certificate of the CA that issued `certificate`, in PEM format.
     pub authority: String,
-    /// The site-bound licenses that the seat counts against, and any renewals with enough capacity for it.
+    /// The site-bound licenses that the seat counts against, and any renewal licenses with enough capacity to cover the
+    /// seat.
     pub licenses: Vec<SignedClaims>,
 }
 
@@ -27,7 +28,7 @@ pub struct SeatProof {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SignedClaims {
-    /// The claims as base64-encoded JSON. Their SHA-256 hash is the license id.
+    /// The claims as base64-encoded JSON. The SHA-256 hash of the claims is the license id.
     pub payload: String,
     /// The base64-encoded Ed25519 signature of the claims.
     pub signature: String,
@@ -58,8 +59,8 @@ pub struct SeatStatement {
     pub borrowed: bool,
     /// Number of seats that `licenses` grant.
     pub count: u64,
-    /// Number of those seats that are in use. A borrowed seat counts until the end of the borrow, even if it was
-    /// returned early.
+    /// Number of seats from `licenses` that are in use. A borrowed seat counts until the end of its borrowing period,
+    /// even if it was returned early.
     pub held: u64,
     /// Number of workers from `licenses` that are in use.
     pub held_workers: u64,

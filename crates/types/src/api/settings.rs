@@ -24,7 +24,7 @@ pub struct Settings {
     pub report_interval_ms: u64,
     /// Time without a report after which a slave is considered silent, in milliseconds.
     pub silent_after_ms: u64,
-    /// If a report has more distinct rows than this, host and source are dropped from its rows.
+    /// Number of distinct rows in a report above which the host and source fields are dropped.
     pub squash_threshold: u32,
     /// Number of failed logins that triggers a lockout.
     pub lockout_failures: u32,
@@ -38,7 +38,8 @@ pub struct Settings {
     /// Number of scheduled backups that each node keeps. Absent in journal events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_keep: Option<u32>,
-    /// The value of each policy. A policy selects a behavior where a product differs from its documentation.
+    /// The value of each policy. A policy selects which behavior to follow where a vendor's product differs from its
+    /// documentation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, String>,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until

@@ -48,7 +48,7 @@ string_enum! {
     }
 }
 
-/// The result of an agent reading a source.
+/// The data that an agent has read from a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -67,7 +67,7 @@ pub struct SourceReport {
     pub problem: Option<SourceProblem>,
 }
 
-/// A license that is installed on a source. The cluster does not verify it, and it grants nothing here.
+/// A license that is installed on a source. The cluster does not verify the license or derive any entitlements from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct SourceLicense {
@@ -143,7 +143,7 @@ pub struct WatchedLicense {
     pub license: SourceLicense,
     /// The sources on which the license is installed.
     pub sources: Vec<String>,
-    /// The sum of the meter's current values on all these sources; null if a value is missing.
+    /// The sum of the meter's current values across `sources`; null if a value is missing.
     pub used: Option<u64>,
     /// The meter's limit, which other licenses may also contribute to.
     pub limit: Option<u64>,

@@ -17,15 +17,15 @@ pub struct UsageHistory {
     pub to: Date,
     /// The dimension that usage is grouped by.
     pub by: String,
-    /// The first day from which the history for this dimension is complete. Before it, a missing day or row does not
-    /// imply zero usage. Not reported by version 0.1.
+    /// The first day from which the history for this dimension is complete. Before that day, a missing day or row does
+    /// not imply zero usage. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = Date, required = true))]
     pub kept_from: Option<Date>,
-    /// The usage of each day.
+    /// The usage for each day.
     pub days: Vec<UsageDay>,
 }
 
-/// The usage of one license day.
+/// The usage for one license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -65,7 +65,7 @@ pub struct UsageRow {
     pub label: Option<String>,
 }
 
-/// Usage of the last 48 hours, grouped by the hour in which it was reported.
+/// Usage over the last 48 hours, grouped by the hour in which it was reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -74,7 +74,7 @@ pub struct UsageHours {
     pub hours: Vec<UsageHour>,
 }
 
-/// The usage of one hour.
+/// The usage for one hour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -87,14 +87,14 @@ pub struct UsageHour {
     pub stacks: BTreeMap<String, u64>,
 }
 
-/// A comparison of a day's usage with that of one week earlier.
+/// A comparison of a day's usage with the usage one week earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageChanges {
     /// The license day.
     pub day: Date,
-    /// The day one week earlier.
+    /// The day being compared against, one week earlier.
     pub against: Date,
     /// The first day from which the history for this dimension is complete. If `against` is earlier, `rows` is empty.
     pub kept_from: Date,
@@ -141,8 +141,8 @@ pub struct UsageTop {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageTopRow {
-    /// The pool, stack, slave, sourcetype, host, source or index. `(other)` stands for usage that is not stored by
-    /// name.
+    /// The pool, stack, slave, sourcetype, host, source or index. `(other)` stands for usage whose names were not
+    /// stored individually.
     pub name: String,
     /// The slave's label, if the row is for a slave that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! A single pass over the logs, which decides for each new line whether it counts.
+//! Makes a single pass over the logs and decides whether to count each new line.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -134,7 +134,7 @@ impl<'a> Reading<'a> {
         result.map(|()| match () {
             () if self.is_full() => None,
             () if cursor.seen.is_empty() && cursor.offset > 0 => Some("it contains no usage lines"),
-            () if cursor.offset < file.length => Some("its last line is incomplete and will be counted once it ends"),
+            () if cursor.offset < file.length => Some("its last line is incomplete and will be counted later"),
             () => None,
         })
     }
@@ -227,7 +227,7 @@ impl<'a> Reading<'a> {
         }
         if let Tally(lines @ 1.., bytes) = self.old {
             let effect =
-                "they are counted for today; use existing = \"recent\" or \"skip\" at the first start to avoid that";
+                "they count as today's usage; to avoid that, set existing = \"recent\" or \"skip\" on the first run";
             tracing::warn!(
                 lines,
                 bytes,

@@ -26,7 +26,7 @@ pub struct LoginRequest {
     pub username: String,
     /// The user's password.
     pub password: Password,
-    /// Lifetime of the token in milliseconds. The cluster's session length is both the default and the maximum.
+    /// Lifetime of the token in milliseconds. The cluster's `session_ms` setting is both the default and the maximum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// A label that identifies the token in lists.
@@ -168,7 +168,7 @@ impl RoleRights {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
-    /// The token's owner; defaults to the caller. A token for another user requires the `manage_users` right.
+    /// The token's owner; defaults to the caller. Creating a token for another user requires the `manage_users` right.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// A label that identifies the token in lists.

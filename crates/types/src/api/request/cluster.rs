@@ -41,7 +41,7 @@ pub struct SettingsChanges {
     /// Time without a report after which a slave is considered silent, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_ms: Option<u64>,
-    /// If a report has more distinct rows than this, host and source are dropped from its rows.
+    /// Number of distinct rows in a report above which the host and source fields are dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub squash_threshold: Option<u32>,
     /// Number of failed logins that triggers a lockout.

@@ -29,7 +29,7 @@ impl NewKey {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct GrantRequest {
-    /// `splunk_free`, `splunk_forwarder`, `splunk_trial`, `elastic_basic` or `elastic_trial`.
+    /// The license to create: `splunk_free`, `splunk_forwarder`, `splunk_trial`, `elastic_basic` or `elastic_trial`.
     pub grant: String,
 }
 

@@ -37,7 +37,7 @@ pub struct SeatRulesChanges {
     /// Maximum number of seats that can be borrowed at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrow_seats: Option<u64>,
-    /// Maximum time for which a seat can be borrowed, in milliseconds.
+    /// Maximum duration for which a seat can be borrowed, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrow_ms: Option<u64>,
 }
@@ -69,7 +69,8 @@ pub struct CheckoutRequest {
     /// The seat type. Defaults to the first type, ordered by name, that has a free seat for the caller.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub seat_type: Option<String>,
-    /// The number of workers. Defaults to the type's fixed number, or to one if the type has workers.
+    /// The number of workers. Defaults to the seat type's fixed number of workers if it has one, and otherwise to 1 if
+    /// the type has any workers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workers: Option<u64>,
     /// What to do if too few workers are free: `clamp` (the default) takes the free ones, and `refuse` fails.
@@ -81,7 +82,7 @@ pub struct CheckoutRequest {
     /// If true, the caller joins the queue when no seat is free.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub queue: bool,
-    /// Maximum time to wait for a seat, in milliseconds. The caller stays in the queue after this time.
+    /// Maximum time to wait for a seat, in milliseconds. The caller remains in the queue if the wait times out.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub wait_ms: u64,
     /// A name that identifies the client, such as a host name or a job id.
@@ -106,7 +107,7 @@ pub struct BeatRequest {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct BorrowRequest {
-    /// Duration of the borrow in milliseconds.
+    /// How long to borrow the seat, in milliseconds.
     pub for_ms: u64,
 }
 
