@@ -22,8 +22,8 @@
 //!   `ClientConfig::timeout`.
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
 //!   applied only once.
-//! * Host names are resolved by the operating system. The first lookup may take up to `ClientConfig::timeout`. From then
-//!   on, the last known address is used whenever a lookup fails or is slow.
+//! * Host names are resolved by the operating system. The first lookup may take up to `ClientConfig::timeout`. From
+//!   then on, the last known address is used whenever a lookup fails or is slow.
 //! * If the nodes request a delay (`Retry-After`), the client waits that long before it tries them again.
 //! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
 //!

@@ -111,8 +111,8 @@ impl Spool {
         if let Some(why) = &lost {
             tracing::error!(
                 why,
-                "cannot recover the spool; starting a new epoch. Existing file content is treated as counted, and usage \
-                     that was measured but not yet reported is lost"
+                "cannot recover the spool; starting a new epoch. Existing file content is treated as counted, and \
+                     usage that was measured but not yet reported is lost"
             );
         }
         let slave = slave.map(str::to_owned).or(known).unwrap_or_else(&fresh);
