@@ -46,26 +46,27 @@ fn the_manual_lists_exactly_the_node_settings() {
 #[test]
 fn limits_are_those_of_the_code() {
     let page = page("docs/sizing.md");
-    for (row, limits) in [
-        ("licenses installed; size of one", vec![license::MAX_LICENSES]),
-        ("pools; slaves named in one pool", vec![pool::MAX_POOLS, pool::MAX_NAMED_SLAVES]),
-        (
-            "users; roles; groups; members of a group",
-            vec![account::MAX_USERS, account::MAX_ROLES, user_group::MAX_USER_GROUPS, user_group::MAX_GROUP_MEMBERS],
-        ),
-        ("tokens; of one user", vec![account::MAX_TOKENS, account::MAX_TOKENS_PER_USER]),
-        ("issuer keys; revoked licenses", vec![issuer_key::MAX_ISSUER_KEYS]),
-        ("seats held; by one user", vec![seat::MAX_SESSIONS, seat::MAX_SEATS_PER_USER]),
-        ("seat types; clients waiting for one type", vec![seat::MAX_SEAT_TYPES, seat::MAX_QUEUE_LENGTH as usize]),
-        ("open tickets", vec![node::MAX_TICKETS]),
-        (
-            "reports in one request without streaming; rows in a report",
-            vec![slave::MAX_REPORTS_PER_INTENT, slave::MAX_ROWS_PER_REPORT],
-        ),
-        ("names per day and dimension in the usage history", vec![MAX_NAMES_PER_DAY]),
+    for (row, limit) in [
+        ("installed licenses", license::MAX_LICENSES),
+        ("pools", pool::MAX_POOLS),
+        ("slaves listed in one pool", pool::MAX_NAMED_SLAVES),
+        ("users", account::MAX_USERS),
+        ("roles", account::MAX_ROLES),
+        ("user groups", user_group::MAX_USER_GROUPS),
+        ("members per user group", user_group::MAX_GROUP_MEMBERS),
+        ("tokens", account::MAX_TOKENS),
+        ("tokens per user", account::MAX_TOKENS_PER_USER),
+        ("issuer keys", issuer_key::MAX_ISSUER_KEYS),
+        ("seats in use", seat::MAX_SESSIONS),
+        ("seats per user", seat::MAX_SEATS_PER_USER),
+        ("seat types", seat::MAX_SEAT_TYPES),
+        ("waiting clients per seat type", seat::MAX_QUEUE_LENGTH as usize),
+        ("unused join tickets", node::MAX_TICKETS),
+        ("usage reports per batch", slave::MAX_REPORTS_PER_INTENT),
+        ("rows per usage report", slave::MAX_ROWS_PER_REPORT),
+        ("distinct names per day and dimension in the usage history", MAX_NAMES_PER_DAY),
     ] {
-        let limits: Vec<String> = limits.into_iter().map(written).collect();
-        let line = format!("| {row} | {}", limits.join("; "));
+        let line = format!("| {row} | {}", written(limit));
         assert!(page.contains(&line), "docs/sizing.md has no {line}");
     }
 }
