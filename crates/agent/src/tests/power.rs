@@ -1,4 +1,4 @@
-//! Tests in which a power cut takes from the watched files whatever was not synced. `scripts/campaign power` cuts real
+//! Tests in which a power cut takes from the watched files whatever was not synced. `scripts/soak power` cuts real
 //! file systems.
 
 use std::cell::RefCell;

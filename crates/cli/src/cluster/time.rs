@@ -65,6 +65,10 @@ const MAX_SKEW_MS: u64 = 60_000;
 /// Describes the difference between cluster time and the nodes' clocks.
 pub(crate) fn difference(cluster: &Cluster) -> String {
     let Some(ahead) = cluster.clocks_ahead_ms else {
+        // Nodes of version 0.1 do not report their clocks.
+        if cluster.members.iter().all(|member| member.clock_ahead_ms.is_none()) {
+            return "no node reports its clock".to_owned();
+        }
         return "the nodes' clocks disagree, and no majority has the same time".to_owned();
     };
     let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));

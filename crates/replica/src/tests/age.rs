@@ -43,7 +43,7 @@ fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).map_or(true, |mut files| files.next().is_none())
 }
 
-/// The short form of `scripts/campaign age`.
+/// The short form of `scripts/soak age`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_backed_up() {
     let fixture = Fixture::with(hurried());

@@ -1,4 +1,4 @@
-//! Runs many seeds concurrently, since they mostly wait. `scripts/campaign partitions` also enforces their time limits.
+//! Runs many seeds concurrently, since they mostly wait. `scripts/soak partitions` also enforces their time limits.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
