@@ -137,7 +137,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             }
             if batch.reports.is_empty() {
                 let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
-                return if done { Ok(()) } else { Err(AgentError::new("cannot write the spool")) };
+                return if done { Ok(()) } else { Err(AgentError::new("cannot write to the spool")) };
             }
             let (_, outcome) = self.send(batch).await?.map_err(AgentError::Client)?;
             retries = if outcome == ResponseOutcome::All { 0 } else { retries + 1 };

@@ -70,7 +70,7 @@ pub const SETTINGS: &[Setting] = &[
         pointer: pointer!(Settings.squash_threshold),
         unit: Unit::Count,
         label: "Squash threshold",
-        help: "Maximum number of distinct rows in a usage report before its host and source fields are dropped",
+        help: "If a usage report has more distinct rows than this, its host and source fields are dropped",
     },
     Setting {
         pointer: pointer!(Settings.lockout_failures),

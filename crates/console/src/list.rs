@@ -61,7 +61,7 @@ impl List<'_> {
                 let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
                 section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
                 if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(MAX_SORTED_ROWS) {
-                    section.note += &format!(", only the first {} are sorted", grouped(MAX_SORTED_ROWS as u64));
+                    section.note += &format!(" (only the first {} are sorted)", grouped(MAX_SORTED_ROWS as u64));
                 }
                 section
             }

@@ -164,7 +164,7 @@ fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: O
         _ => problem.into(),
     }));
     if !carried.is_empty() {
-        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to continue with your form."));
+        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to return to your form."));
     }
     let input = |name, label, kind, autocomplete| Input {
         is_required: true,

@@ -121,7 +121,7 @@ impl SourceSettings {
         match (url.scheme(), &self.ca, &self.certificate_sha256) {
             ("http", None, None) if is_local => Ok(Trust::Nothing),
             ("http", ..) => {
-                Err("plain http requires a loopback address and cannot have certificate settings: use https".to_owned())
+                Err("plain http works only with a loopback address and no certificate settings: use https".to_owned())
             }
             (_, None, None) => Ok(Trust::System),
             (_, Some(ca), None) => Ok(Trust::Ca(ca.clone())),
@@ -141,7 +141,7 @@ impl SourceSettings {
             (Some(user), Some(file), None, None) => Ok(Some((Scheme::Basic { user }, file))),
             (None, None, Some(file), None) => Ok(Some((Scheme::Bearer, file))),
             (None, None, None, Some(file)) if self.kind == SourceKind::Elastic => Ok(Some((Scheme::ApiKey, file))),
-            _ => Err("set one of: user with password_file; token_file; api_key_file (Elasticsearch only)".to_owned()),
+            _ => Err("set either user and password_file, token_file, or api_key_file (Elasticsearch only)".to_owned()),
         }
     }
 

@@ -53,7 +53,7 @@ impl Syncs {
         }
         let error = results.into_iter().filter_map(Result::err).find(|error| !is_unsupported(error));
         if let Some(error) = error.as_ref().filter(|_| !self.has_failed) {
-            tracing::warn!(%error, "cannot sync a watched file; it may be counted again after a power cut");
+            tracing::warn!(%error, "cannot sync a watched file; it may be counted again after a power failure");
         }
         self.has_failed = error.is_some();
     }

@@ -132,7 +132,7 @@ impl Meter {
                 directory.display()
             )));
         }
-        tracing::error!(%error, directory = %directory.display(), "cannot write the spool; will retry");
+        tracing::error!(%error, directory = %directory.display(), "cannot write to the spool; will retry");
         Ok(())
     }
 

@@ -123,7 +123,7 @@ impl Login {
         tracing::error!(
             files = ?self.files,
             seconds = wait_ms / 1_000,
-            "{} rejected the login; the agent will retry after this delay, or as soon as the credential file is \
+            "{} rejected the login; the agent will retry after a delay, or as soon as the credential file is \
                  modified or touched",
             self.server
         );

@@ -42,7 +42,7 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
                 same if same == last_logged => {}
                 "" => tracing::info!(source = reader.config.name, "monitoring of the source has resumed"),
                 why => {
-                    tracing::warn!(source = reader.config.name, why, "cannot fully read or report the source")
+                    tracing::warn!(source = reader.config.name, why, "cannot fully read the source or send its reading")
                 }
             }
             last_logged = why;

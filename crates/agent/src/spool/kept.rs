@@ -210,7 +210,8 @@ impl Kept {
         if let Some(first) = self.segments.front() {
             if first.number <= self.resend_to {
                 tracing::warn!(
-                    "deleted reports not yet resent to the restored cluster: they are too old or the spool is full"
+                    "discarded reports before they could be resent to the restored cluster: they are too old or the \
+                     spool is full"
                 );
             }
             self.remove(first.number);

@@ -77,8 +77,7 @@ pub async fn make_token(
     let made = made_token(&reply).filter(|made| made.hash == hash);
     // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
-    let made =
-        made.ok_or_else(|| Unavailable::NotServing("cannot rotate the token of the original request".to_owned()))?;
+    let made = made.ok_or_else(|| Unavailable::NotServing("cannot replace the original request's token".to_owned()))?;
     Ok((token, made))
 }
 

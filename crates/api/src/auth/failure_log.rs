@@ -36,7 +36,7 @@ impl FailureLog {
     pub(super) fn record(&self, user: &str, address: IpAddr) {
         let Lines { own, left_out } = self.count(Instant::now());
         if left_out > 0 {
-            tracing::warn!(left_out, "suppressed log lines for failed logins");
+            tracing::warn!(left_out, "some failed logins were not logged");
         }
         if own {
             let user: String = user.chars().take(MAX_USER_CHARS).collect();

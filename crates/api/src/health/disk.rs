@@ -36,7 +36,7 @@ fn nearly_full(member: &Member) -> Option<AttentionItem> {
     (free < MIN_FREE_BYTES.max(total / 10)).then(|| {
         warning(
             "disk_nearly_full",
-            format!("node {} has only {} of {} free disk space", member.name, human(free), human(total)),
+            format!("node {} is low on disk space: {} of {} free", member.name, human(free), human(total)),
         )
         .next(MAKE_ROOM, SET_LIMIT)
     })

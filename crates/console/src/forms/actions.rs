@@ -115,7 +115,7 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: LICENSE,
-        effect: "The license stops counting immediately. To reinstall it, you will need the license file.",
+        effect: "The license stops applying immediately. To reinstall it, you will need the license file.",
         confirm: Confirm::Name,
         replays: true,
         ..action("remove-license", "Remove license", "Remove", "removeLicense")
@@ -146,7 +146,7 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: Subject::Item("keys", name!(Key.label)),
-        effect: "Every license signed with this key stops counting immediately.",
+        effect: "Every license signed with this key becomes invalid immediately.",
         confirm: Confirm::Name,
         ..action("distrust-key", "Distrust key", "Distrust", "distrustKey")
     },
@@ -199,7 +199,7 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: SLAVE,
-        effect: "The cluster forgets the slave, its warnings and the record of which reports were counted. Do this \
+        effect: "This deletes the slave, its warnings and the record of which reports were counted. Do this \
             only for a slave that will not return.",
         confirm: Confirm::Name,
         ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
@@ -208,7 +208,7 @@ const POOLS: &[Action] = &[
 
 const SOURCES: &[Action] = &[Action {
     subject: Subject::Item("sources", name!(Source.name)),
-    effect: "The cluster forgets the source and its history. Remove the source from its agent's settings first, or it \
+    effect: "This deletes the source and its history. Remove the source from its agent's settings first, or it \
         will reappear.",
     confirm: Confirm::Name,
     ..action("forget-source", "Forget source", "Forget", "forgetSource")
@@ -223,10 +223,10 @@ const USAGE: &[Action] = &[Action {
             "short_excerpt",
             "Short excerpt",
             Kind::Flag,
-            "Produces a smaller file, which cannot be checked against later signed positions.",
+            "Produces a smaller file, which cannot be checked against later signed journal positions.",
         ),
     ],
-    effect: "A signed file with the entitlements and usage of each day. Anyone with the cluster's ca.pem can \
+    effect: "A signed file with each day's entitlements and usage. Anyone with the cluster's ca.pem can \
          verify it: quartermaster report verify FILE --ca ca.pem",
     then: Then::Download("report"),
     ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
@@ -239,7 +239,7 @@ const SEATS: &[Action] = &[
             "even_borrowed",
             "Even if it is borrowed",
             Kind::Flag,
-            "Its proof stays valid until it expires.",
+            "The borrower's seat proof stays valid until it expires.",
         )],
         effect: "The session ends immediately, and its seat goes to the next client in the queue.",
         confirm: Confirm::Name,
@@ -298,7 +298,7 @@ const CLUSTER: &[Action] = &[
     },
     Action {
         subject: Subject::Cluster,
-        effect: "The cluster adopts the newest rules version. Nodes cannot be downgraded afterwards.",
+        effect: "The cluster switches to the latest rules version. Nodes cannot be downgraded afterwards.",
         confirm: Confirm::Name,
         ..action("finalize", "Finalize upgrade", "Finalize upgrade", "upgradeRules")
     },
@@ -385,7 +385,7 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
-        effect: "The group's users are kept, but lose the group's roles.",
+        effect: "The members keep their accounts but lose the group's roles.",
         confirm: Confirm::Name,
         ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
     },

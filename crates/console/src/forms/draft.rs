@@ -260,7 +260,7 @@ impl<'a> Draft<'a> {
         );
         let notice = match fields {
             [] => notice.more("Review the change before you continue."),
-            _ => notice.more("That change has been merged with your input. Review the form and submit it again."),
+            _ => notice.more("Their change has been merged with yours. Review the form and submit it again."),
         };
         let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {who}")).block(theirs));
         Ok(match last {
@@ -293,7 +293,7 @@ impl<'a> Draft<'a> {
         let texts = |field: &'static Field| (field, [self.values.get(&field.before()), self.values.get(field.name)]);
         let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.");
         let unknown = (!self.unknown_slaves.is_empty()).then(|| {
-            let text = format!("No slave has reported as {} yet.", edits::few(&self.unknown_slaves));
+            let text = format!("No reports have been received from {} yet.", edits::few(&self.unknown_slaves));
             Block::Notice(
                 Notice::new(Tone::Warning, text).more("Check the spelling, or continue if they will report later."),
             )

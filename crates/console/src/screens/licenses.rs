@@ -112,7 +112,7 @@ fn state(license: &License) -> Cell {
         LicenseState::Valid => (Tone::Good, ""),
         LicenseState::Expired => (Tone::Bad, "No longer valid"),
         LicenseState::Untrusted => (Tone::Bad, "Signing key is not trusted"),
-        LicenseState::NotYetValid => (Tone::Info, "Valid from its start date"),
+        LicenseState::NotYetValid => (Tone::Info, "Start date is in the future"),
         LicenseState::Other => (Tone::Warning, ""),
     };
     Cell::badge(tone, license.state.as_str()).note(why)

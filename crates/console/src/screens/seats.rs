@@ -97,7 +97,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
             SeatState::Waiting => {
                 Cell::badge(Tone::Warning, "waiting").note(format!("Position {}", seat.position.unwrap_or(0)))
             }
-            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Its proof is valid until it expires"),
+            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
             other => Cell::badge(Tone::Good, other.as_str()),
         };
         vec![

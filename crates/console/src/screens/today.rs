@@ -131,7 +131,7 @@ async fn forecast(visit: &Visit) -> Result<Block> {
         };
         vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
     });
-    Ok(Table::new(&["Runs out", "Forecast", "Details"], rows).or("Nothing will run out at the current rate."))
+    Ok(Table::new(&["Runs out", "Forecast", "Details"], rows).or("Nothing is forecast to run out at the current rate."))
 }
 
 /// Shows the items of the "Needs attention" card, followed by all the messages that the card summarizes.

@@ -43,8 +43,8 @@ pub(super) fn days(visit: &Visit, over: &[Date]) -> Section {
     let form = Form::get(visit.here(), vec![Input::new("day", "Day", Control::Line("date")).value(chosen)], "Show");
     let link = |day: &Date| Link::new(day.to_string(), visit.here().with("day", day));
     let links: Vec<Link> = over.iter().rev().take(MAX_DAYS_OVER).map(link).collect();
-    let mut section = Section::new("Top users");
+    let mut section = Section::new("Top consumers");
     section.note =
-        if links.is_empty() { "" } else { "The buttons select days on which the pool exceeded its quota." }.to_owned();
+        if links.is_empty() { "" } else { "The pool exceeded its quota on the days listed here." }.to_owned();
     section.links(links).block(Block::Form(form))
 }

@@ -58,7 +58,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
     let chart = split(&history, &quotas(visit, &history, pool).await?);
     let open = Notice::new(Tone::Warning, "Today's usage is incomplete.")
-        .more("Slaves keep their reports until there is a leader.");
+        .more("Slaves hold their reports until the cluster has a leader.");
     let csv = Link::new("CSV", query(visit.page("export/usage.csv")));
     Ok(page
         .notice(visit.age.map(|_| open))
@@ -96,7 +96,7 @@ async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTr
 /// Says when the data starts, because a missing bar looks the same as a day without usage.
 fn forgotten(history: &UsageHistory) -> Option<Block> {
     let kept = history.kept_from.filter(|kept| *kept > history.from)?;
-    Some(Block::text(format!("Usage by {} is available from {kept}.", history.by)))
+    Some(Block::text(format!("Usage by {} is available only from {kept} onward.", history.by)))
 }
 
 /// Charts daily usage against the quota, split by the largest names of the period.

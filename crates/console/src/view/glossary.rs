@@ -8,9 +8,9 @@ use quartermaster_types::api::Role;
 
 const DEFINITIONS: [(&str, &str); 19] = [
     ("Used", "Bytes used on that day, and their share of the total."),
-    ("Average", "Bytes per day over the previous 30 days. Days without data for this item are excluded."),
+    ("Average", "Average daily usage over the previous 30 days. Days without data for this item are excluded."),
     ("Highest", "The highest daily usage in the previous 30 days."),
-    ("Change", "Compared with the full day one week earlier."),
+    ("Change", "Change in usage compared with the whole of the same day one week earlier."),
     ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
     ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
     ("Days over", "Completed days in the license's warning window on which the pool exceeded its quota."),
@@ -27,8 +27,8 @@ const DEFINITIONS: [(&str, &str); 19] = [
     ),
     ("Can lose", "How many more voters can fail before the cluster stops accepting writes."),
     ("Behind by", "The number of records by which this node is behind the most up-to-date node."),
-    ("Last verified backup", "The newest backup that was read back without an error. Browser downloads do not count."),
-    ("Runs out", "An estimate based on recent usage. For a license, this is its expiry."),
+    ("Last verified backup", "The latest backup that was read back without an error. Browser downloads do not count."),
+    ("Runs out", "An estimate based on recent usage. For a license, this is the expiry date."),
 ];
 
 /// Describes what a right allows.
@@ -63,7 +63,7 @@ pub(crate) const fn policy(policy: Policy) -> &'static str {
     match policy {
         Policy::SignedBasic => "Can the Elasticsearch API install a signed license of type basic?",
         Policy::WorkersBeyondFree => {
-            "If a Nuix login requests more workers than are free, does it get the remaining ones (clamp)?"
+            "If a Nuix login requests more workers than are free, is it given the free ones (clamp) or refused?"
         }
     }
 }

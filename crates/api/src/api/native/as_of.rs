@@ -49,7 +49,7 @@ pub(super) fn is_supported(route: &Route) -> bool {
 /// missing at that time.
 pub(super) async fn respond(call: &mut Call) -> Result {
     if !is_supported(call.route) {
-        return Err(bad("only supported for reads, not for writes, backups or signed files"));
+        return Err(bad("not supported for writes, backups or signed files"));
     }
     let today = call.view();
     let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;

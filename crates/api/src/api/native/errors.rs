@@ -243,7 +243,7 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
         AuthError::LicenseEnded => describe(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the license for this account has expired",
+            "the license that covers this account has expired",
             "ask an administrator to install a valid license",
         ),
     }

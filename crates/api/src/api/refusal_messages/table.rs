@@ -77,7 +77,7 @@ pub fn describe(refusal: &Refusal) -> Description {
     match refusal {
         // Any request
         Refusal::RuleBroken {} => conflict(
-            "an internal error occurred while deciding this request; nothing was changed",
+            "an internal error occurred while processing this request; nothing was changed",
             "this is a bug; please report it and include the node's log",
         ),
         Refusal::ClusterState { initialized } => conflict(
@@ -131,7 +131,7 @@ pub fn describe(refusal: &Refusal) -> Description {
 
         // The cluster and its settings
         Refusal::RulesUnknown { asked, current, newest } => bad_request(
-            format!("cannot change from rules version {current} to {asked}; the newest known version is {newest}"),
+            format!("cannot change from rules version {current} to {asked}; the latest known version is {newest}"),
             "upgrade every node first",
         )
         .cli("upgrade every node first, then run", "cluster upgrade"),
@@ -186,10 +186,10 @@ pub fn describe(refusal: &Refusal) -> Description {
             "ask the issuer for a new license",
         ),
         Refusal::LicenseSuperseded { number, newest } => conflict(
-            format!("issue {number} of this license is superseded by issue {newest}, which was installed earlier"),
-            "install the newest issue",
+            format!("revision {number} of this license is superseded by previously installed revision {newest}"),
+            "install the latest revision",
         )
-        .cli("install the newest issue; to see what is installed", "license list"),
+        .cli("install the latest revision; to see what is installed", "license list"),
         Refusal::OtherCluster { license, cluster } => bad_request(
             format!("the license is for cluster {license}, but this is cluster {cluster}"),
             "ask the issuer for a license for this cluster",
@@ -275,7 +275,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::NoSuchSlave { name } => describe_not_found("slave", name),
         Refusal::NoSuchSource { name } => describe_not_found("source", name),
         Refusal::SlaveReportedToday { slave } => conflict(
-            format!("cannot forget slave {slave}: it has reported usage on the current license day"),
+            format!("cannot remove slave {slave}: it has reported usage on the current license day"),
             "try again after the day has closed",
         )
         .command("slave forget --silent-for 2d"),
@@ -313,7 +313,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::NoSuchToken { name } => describe_not_found("token", name),
         Refusal::RestrictedToken {} => forbidden(
             "a restricted token cannot create tokens, passwords, users or tickets",
-            "use a password, a login or an unrestricted token",
+            "use a password, a login token or an unrestricted token",
         )
         .command("login"),
         Refusal::NoAccountSeat { taken, seats } => conflict(
@@ -325,7 +325,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         // Seats
         Refusal::NoSuchSeatType { name } => describe_not_found("seat type", name),
         Refusal::SeatTypeExpired { r#type, .. } => conflict(
-            format!("no license for {type} is valid: each has expired, has not started, or has an untrusted key"),
+            format!("no license for {type} is valid: each is expired, not yet valid, or signed with an untrusted key"),
             "existing sessions continue; install a valid license to take new seats",
         )
         .command("license add FILE"),
@@ -336,7 +336,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             ),
             "join the queue with \"queue\": true, or ask for a seat to be returned or released",
         )
-        .cli("wait for a seat with --wait, or see who holds them", "seat sessions"),
+        .cli("wait for a seat with --wait, or see who holds the seats", "seat sessions"),
         Refusal::NoWorkersLeft { r#type, asked, free, workers } => conflict(
             format!("not enough workers of {type} are available: {asked} requested, {free} of {workers} free"),
             "request fewer workers, allow the number to be clamped, or join the queue with \"queue\": true",
@@ -376,7 +376,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         .command("seat release ID"),
         Refusal::SeatTokenOnly { seat } => forbidden(
             format!("the token of seat {seat} cannot create credentials or access other seats"),
-            "use a password, a login or an API token",
+            "use a password, a login token or an API token",
         )
         .command("login"),
         Refusal::SeatNotGranted { seat } => {

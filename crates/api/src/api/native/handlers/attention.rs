@@ -100,7 +100,7 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     }
     if let rest @ 1.. = limited.count() {
         items.push(
-            warning(format!("other users who have reached a limit: {rest}")).next("see the journal", "journal tail"),
+            warning(format!("more users who reached a daily limit: {rest}")).next("see the journal", "journal tail"),
         );
     }
     items
@@ -123,7 +123,7 @@ fn of_message(message: &MessageView) -> AttentionItem {
         Category::PoolOverQuota => (
             Severity::Warn,
             Topic::Pool,
-            "check the top users; raising the quota before midnight avoids the warning",
+            "check the top consumers; raising the quota before midnight avoids the warning",
             who,
         ),
         Category::LimitExceeded => {
@@ -134,7 +134,7 @@ fn of_message(message: &MessageView) -> AttentionItem {
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
-            (Severity::Warn, Topic::Pool, "check the top users on those days, or simulate a larger quota", command)
+            (Severity::Warn, Topic::Pool, "check those days' top consumers, or simulate a larger quota", command)
         }
         Category::OrphanSlave => (
             Severity::Warn,
@@ -178,13 +178,13 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
                 (Severity::Warn, Topic::Stack, "stack_runs_out", "see which pool uses the most", "usage history --top")
             }
             Basis::Pool(_) => {
-                (Severity::Warn, Topic::Pool, "pool_runs_out", "check the top users, or raise the quota", &*who)
+                (Severity::Warn, Topic::Pool, "pool_runs_out", "check top consumers or raise the quota", &*who)
             }
             Basis::Warnings { .. } => {
                 // This item supersedes the pool's warning-count message.
                 let is_message = |item: &AttentionItem| item.kind == Category::PoolWarningCount.name();
                 items.retain(|item| !is_message(item) || item.name.as_deref() != Some(found.name));
-                (Severity::Warn, Topic::Pool, "violation_ahead", "check the top users, or raise the quota", &*who)
+                (Severity::Warn, Topic::Pool, "violation_ahead", "check top consumers or raise the quota", &*who)
             }
             Basis::NoSeats { waiting, .. } => {
                 let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
@@ -201,7 +201,7 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             }
             MAX_PER_KIND => {
                 items.push(
-                    item(severity, topic, kind, "the forecast lists more items of this kind")
+                    item(severity, topic, kind, "the forecast lists more items like this")
                         .next("see the forecast", "status -o json"),
                 );
             }

@@ -124,7 +124,7 @@ fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
     if removed.is_empty() || up * 2 > rest.len() {
         return Ok(());
     }
-    let why = format!("without node {node} only {up} of {} voters would be up, which is not a quorum", rest.len());
+    let why = format!("without node {node}, only {up} of {} voters would be up, which is not a quorum", rest.len());
     Err(Unavailable::Membership(why).into())
 }
 

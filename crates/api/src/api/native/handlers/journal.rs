@@ -127,7 +127,7 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
             "another_cluster",
             format!("the position is from the journal of cluster {}, but this is cluster {id}", truncate(asked)),
             json!({"asked": truncate(asked), "cluster": id}),
-            "the cluster was restored, or the address points to another cluster; look up the position in this journal",
+            "the cluster was restored, or the address points to another cluster; choose a position in this journal",
         )));
     }
     // A stale state cannot tell where the journal ends.

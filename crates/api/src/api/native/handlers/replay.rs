@@ -85,12 +85,11 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     }
     if replay.notes.is_empty() {
         replay.notes.push(
-            "The change makes no difference to today's quotas and seats, or to which pools usage counts against."
-                .to_owned(),
+            "The change makes no difference to today's quotas, seats, or the assignment of usage to pools.".to_owned(),
         );
     }
     if let Some(starts) = starts {
-        replay.notes.insert(0, format!("Replayed with the licenses that would be valid from {starts}."));
+        replay.notes.insert(0, format!("The replay uses the licenses that would be valid from {starts}."));
     }
     Ok(replay)
 }
@@ -128,7 +127,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
         notes.push(format!(
-            "Per-slave usage is unavailable for {days}, so moving a slave does not affect the replay of that period."
+            "Per-slave usage is unavailable for {days}, so the replay ignores slave moves for that period."
         ));
     }
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
@@ -168,13 +167,13 @@ fn not_replayed(before: &State, after: &State) -> Vec<String> {
     let mut notes = Vec::new();
     for new in after.seats.types.values() {
         if before.seats.types.get(&new.name).is_none_or(|old| old.count < new.count || old.workers < new.workers) {
-            notes.push(format!("The seat type {} gains seats. Requests that were refused are not replayed.", new.name));
+            notes.push(format!("The seat type {} gains seats. Earlier refusals are not replayed.", new.name));
         }
     }
     if license::seats(before) != license::seats(after) {
         let limit = license::seats(after).map_or("any number".to_owned(), |seats| seats.total.to_string());
         let taken = after.accounts.seats_taken;
-        notes.push(format!("Accounts are not replayed. The licenses would allow {limit}, and {taken} are in use now."));
+        notes.push(format!("The replay excludes accounts: {taken} are in use and the licenses would allow {limit}."));
     }
     notes
 }

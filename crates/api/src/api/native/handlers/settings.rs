@@ -40,7 +40,7 @@ pub(in crate::api::native) async fn set_policy(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SettingsChanges>().await?;
     if let Some(zone) = request.zone.as_ref().filter(|zone| !is_zone(zone)) {
-        return Err(bad_body(format!("no such zone: {zone:?}; use an IANA name such as Europe/Berlin")));
+        return Err(bad_body(format!("unknown time zone {zone:?}; use an IANA name such as Europe/Berlin")));
     }
     let before = call.view().state.calendar;
     // Since rules version 7, the current day keeps its end.

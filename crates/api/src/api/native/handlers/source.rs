@@ -70,7 +70,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
-        message: format!("this user is bound to {}, and cannot report on source {}", truncate(&own), truncate(&asked)),
+        message: format!("this user is bound to {} and cannot report on source {}", truncate(&own), truncate(&asked)),
         numbers: numbers.numbers(),
         hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,

@@ -27,7 +27,7 @@ pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<Att
     for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
         items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
         items.extend(alike.get(per_kind).map(|(_, next)| {
-            let text = format!("{} more items of this kind for other sources", alike.len() - per_kind);
+            let text = format!("{} more items like this for other sources", alike.len() - per_kind);
             item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
         }));
     }
@@ -79,7 +79,7 @@ fn of_meters(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = R
 fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
     let found = if is_silent(source, now) {
         let text = format!("no agent has sent a reading for {}", span(source.tried, now));
-        about(name, Severity::Warn, "source_silent", &text, "start its agent, or forget the source")
+        about(name, Severity::Warn, "source_silent", &text, "start its agent, or remove the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
         let text = format!("the agent cannot read it ({})", source.problem.replace('_', " "));
         about(name, Severity::Warn, "source_failing", &text, "run `source check` on the agent's machine")

@@ -30,6 +30,6 @@ fn named(state: &State, token: &Token) -> AttentionItem {
     let label = if label.is_empty() { String::new() } else { format!(" ({label})") };
     let left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
     item(Severity::Warn, Topic::Token, KIND, format!("token {id}{label} of {user} is in use and expires in {left}"))
-        .next("give the program a new token, and then revoke this one", &format!("token revoke {id}"))
+        .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
         .about(&id.to_string())
 }
