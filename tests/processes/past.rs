@@ -30,5 +30,5 @@ fn as_of_queries_show_earlier_state_and_print_its_time() {
         assert_eq!(run(command).0, Some(2), "{command}");
     }
     let (_, text, _) = run(&format!("journal explain {then}"));
-    assert!(text.contains("Each report is counted once") && text.contains("At that time: slaves"), "{text}");
+    assert!(text.contains("report is counted once") && text.contains("At that time: slaves"), "{text}");
 }

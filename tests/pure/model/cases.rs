@@ -237,8 +237,8 @@ async fn a_new_zone_applies_from_the_end_of_the_open_day() {
             assert_eq!((pair.model.days[1].starts, pair.model.days[1].ends), (MIDNIGHT, MIDNIGHT + hours * HOUR));
         };
         let report = mended(&[(100, 0, LATER)], history).await;
-        let notes = report["signature.txt"].lines().filter_map(|line| line.split_once(": until "));
+        let notes = report["signature.txt"].lines().filter_map(|line| line.split_once(". Until "));
         let notes: Vec<&str> = notes.map(|(_, note)| note).collect();
-        assert_eq!(notes, ["2026-11-23T00:00:00.000Z, days ended at midnight in UTC."]);
+        assert_eq!(notes, ["2026-11-23T00:00:00.000Z, license days ended at midnight in UTC."]);
     }
 }

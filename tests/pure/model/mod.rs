@@ -45,7 +45,7 @@ async fn the_model_finds_the_faults_of_rules_6_in_every_view_and_the_report_list
                 wronged.extend((day < model.today() && recorded != right).then(|| format!("{row} {right}")));
             }
         }
-        assert!(!wronged.is_empty() && report["signature.txt"].contains("corrections.csv has the correct ones"));
+        assert!(!wronged.is_empty() && report["signature.txt"].contains("values are in corrections.csv"));
         assert_eq!(true_up::difference(rows(&report["corrections.csv"], "day of recorded licensed"), wronged), None);
         views.extend(pair.differences.into_keys());
     }

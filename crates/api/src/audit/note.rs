@@ -56,7 +56,7 @@ impl Note {
         let certificate = armored(CERTIFICATE, &self.certificate);
         verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at).map_err(|error| {
             invalid(format!(
-                "invalid signature: the file was modified, or was not signed by a node of this CA ({error})"
+                "invalid signature: the file was modified, or the signing node was not certified by this CA ({error})"
             ))
         })
     }

@@ -52,7 +52,7 @@ pub fn document() -> Value {
             "title": "Quartermaster",
             "version": env!("CARGO_PKG_VERSION"),
             "description": "A high-availability license master. It manages licenses, stacks, pools, slaves and usage, \
-                 and every node gives the same responses.",
+                 and any node can serve any request.",
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "security": [{"bearer": []}, {"basic": []}],
@@ -129,7 +129,7 @@ fn parameters(route: &Route) -> Vec<Value> {
     if !route.reads() {
         let says = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
         all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let says = "In a dry run, add the fields of DryRunChanges to the response. Requires the view right.";
+        let says = "In a dry run, also return what would change (see DryRunChanges). Requires the view right.";
         all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
         let header = |name: &str, says: &str, most: usize| {
             let schema = json!({"type": "string", "maxLength": most});
@@ -163,15 +163,17 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
     let (text, word) = (json!({"type": "string"}), |word| json!({"type": "string", "enum": [word]}));
     Some(match (route.docs.id, name) {
         ("listPools", "sort") => {
-            ("Return the `limit` pools that have used the largest share of their quota.", word("fullest"))
+            ("Return the pools that have used the largest share of their quota, up to `limit`.", word("fullest"))
         }
-        ("listMessages", "sort") => ("Return the `limit` most severe messages and the total count.", word("severity")),
+        ("listMessages", "sort") => {
+            ("Return the most severe messages, up to `limit`, along with the total count.", word("severity"))
+        }
         ("listJournal", "from") => {
             ("The earliest date or time, such as 2026-11-30T23:59. The time zone defaults to the cluster's.", text)
         }
         ("listJournal", "to") => ("The latest date or time, inclusive.", text),
         ("listJournal", "object") => {
-            ("Only records about the pool, license, slave, user or seat type with this name.", text)
+            ("Return only records about the pool, license, slave, user or seat type with this name.", text)
         }
         ("listJournal", "brief") => {
             ("Allow the server to omit the events of large records.", json!({"type": "boolean"}))
@@ -180,16 +182,17 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listSlaves", "sort") => {
             let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
             (
-                "Return the first `limit` slaves in this order and the total count. A leading - reverses the order.",
+                "Sort by this field and return up to `limit` slaves, along with the total count. Prefix the field \
+                 with `-` to reverse the order.",
                 json!({"type": "string", "enum": orders}),
             )
         }
-        ("listSlaves", "name") => ("Only slaves with this GUID or label. Can be repeated.", text),
+        ("listSlaves", "name") => ("Return only slaves with this GUID or label. Can be repeated.", text),
         ("listJournal", "search") => {
             ("Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.", text)
         }
         ("usageDays" | "usageTop" | "usageChanges", "pool") => {
-            ("Only this pool's usage, which can be grouped by slave or sourcetype.", text)
+            ("Return only this pool's usage, which can be grouped by slave or sourcetype.", text)
         }
         ("usageTop", "day") => ("The license day. Defaults to today.", kind("from")),
         ("usageChanges", "day") => ("The license day. Defaults to yesterday.", kind("from")),
@@ -200,7 +203,7 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
 fn describe(name: &str) -> &'static str {
     match name {
         "at" => {
-            "Read the state as of this record, time or date. See the Quartermaster-At-Record and \
+            "Read the state as of this record number, time or date. See the Quartermaster-At-Record and \
              Quartermaster-At-Time response headers."
         }
         "explain" => {
@@ -216,21 +219,24 @@ fn describe(name: &str) -> &'static str {
              its age in the Quartermaster-Age-Ms header."
         }
         "slaves_after" => "Pagination cursor for `slaves_used_bytes`. Pass the previous response's `slaves_next`.",
-        "search" => "Only items whose name or label contains this text, ignoring case.",
-        "nonce" => "Hex digits to include in the proof. Use a random value to ensure that the proof is fresh.",
-        "before" => "Only records before this sequence number.",
+        "search" => "Return only items whose name or label contains this text, ignoring case.",
+        "nonce" => {
+            "A hexadecimal string to include in the proof. Use a random value to ensure that the proof is fresh."
+        }
+        "before" => "Return only records before this sequence number.",
         "wait_ms" => "How long to wait for the next record, in milliseconds (at most 30000).",
-        "from" => "The first license day, such as 2026-11-22.",
+        "from" => "The first license day to include, such as 2026-11-22.",
         "replay" => {
-            "In a dry run, replay this many days, such as 30d, and add the field of DryRunReplay to the response."
+            "In a dry run, evaluate the change against this many days of past usage, such as 30d. The result is \
+             returned in the `replay` field (see DryRunReplay)."
         }
         "instead_of" => "In a replay, exclude the installed license with this id.",
         "person" => "List only this user's refusals. Can be repeated.",
         "anonymous" => "Count refusals without naming any users.",
-        "short_excerpt" => "End the journal excerpt at the record that finalizes the last day.",
-        "to" => "The last license day.",
-        "by" => "One of pool, stack, slave, sourcetype, host, source or index.",
-        _ => "Only items with this value.",
+        "short_excerpt" => "End the journal excerpt at the point where the period's last day became final.",
+        "to" => "The last license day to include.",
+        "by" => "The dimension to group by: pool, stack, slave, sourcetype, host, source or index.",
+        _ => "Return only items that match this value.",
     }
 }
 

@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
         .versioned()
         .response(one::<schema::User>()),
     async_route("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
-        .operation("editUser", "Change a user's roles, slave or disabled flag")
+        .operation("editUser", "Change a user's roles or associated slave, or enable or disable the user")
         .versioned()
         .request(one::<schema::UserChanges>())
         .response(one::<schema::User>()),
@@ -67,10 +67,10 @@ pub static ROUTES: &[Route] = &[
         .operation("deleteUser", "Delete a user and their tokens")
         .versioned(),
     async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
-        .operation("setPassword", "Set a password; setting another user's requires the manage_users right")
+        .operation("setPassword", "Set a user's password; for other users, this requires the manage_users right")
         .request(one::<schema::NewPassword>()),
     async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
-        .operation("unlockUser", "Lift a user's lockouts and reset their failed logins on every node")
+        .operation("unlockUser", "Lift a user's lockouts and reset their failed login count on every node")
         .response(one::<schema::User>()),
     sync_route("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
         .operation("getUserRights", "Show a user's rights and the equivalent vendor permissions")
@@ -79,7 +79,7 @@ pub static ROUTES: &[Route] = &[
         .operation("listRights", "List rights and the equivalent vendor permissions")
         .response(page::<schema::KnownRight>()),
     sync_route("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
-        .operation("listUserGroups", "List user groups without their members")
+        .operation("listUserGroups", "List user groups, omitting their member lists")
         .response(page::<schema::UserGroup>())
         .query(&["limit", "after", "all", "search"]),
     sync_route("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
@@ -120,7 +120,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::Token>())
         .query(&["limit", "after", "all", "user", "search"]),
     async_route("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
-        .operation("createToken", "Create an API token; it is shown only once")
+        .operation("createToken", "Create an API token; the secret is returned only once")
         .request(one::<schema::NewToken>())
         .response(one::<schema::TokenAnswer>())
         .statuses(CREATED),
@@ -151,7 +151,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::License>())
         .statuses(CREATED),
     sync_route("GET", "/api/v1/licenses/{id}", VIEW, license::get)
-        .operation("getLicense", "Show a license without its document")
+        .operation("getLicense", "Show a license's details, excluding the original document")
         .response(one::<schema::License>()),
     async_route("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
         .operation("removeLicense", "Remove a license")
@@ -166,7 +166,7 @@ pub static ROUTES: &[Route] = &[
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
     async_route("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
-        .operation("grant", "Grant a built-in license, which needs no issuer")
+        .operation("grant", "Grant a built-in license, which does not need to be signed by an issuer")
         .request(one::<schema::GrantRequest>())
         .response(one::<schema::License>())
         .statuses(CREATED),
@@ -233,7 +233,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::SlaveChanges>())
         .response(one::<schema::Slave>()),
     async_route("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
-        .operation("forgetSlave", "Forget a retired slave")
+        .operation("forgetSlave", "Remove a decommissioned slave")
         .versioned(),
     sync_route("GET", "/api/v1/sources", VIEW, source::list)
         .operation("listSources", "List the other license servers that agents monitor")
@@ -243,9 +243,9 @@ pub static ROUTES: &[Route] = &[
         .operation("getSource", "Show a source with its licenses and meters")
         .response(one::<schema::Source>()),
     async_route("DELETE", "/api/v1/sources/{name}", EDIT_POOLS, |call| Box::pin(source::forget(call)))
-        .operation("forgetSource", "Forget a source and its history"),
+        .operation("forgetSource", "Remove a source and its history"),
     async_route("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
-        .operation("reportSource", "Submit a reading of a source")
+        .operation("reportSource", "Submit the licenses and usage read from a source")
         .request(one::<schema::SourceReport>()),
     sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
@@ -270,7 +270,7 @@ pub static ROUTES: &[Route] = &[
         .quick()
         .long(),
     sync_route("GET", "/api/v1/usage/days", VIEW, history::days)
-        .operation("usageDays", "Show usage by license day and dimension")
+        .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
         .response(one::<schema::UsageHistory>())
         .query(&["from", "to", "by", "limit", "name", "pool"]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
@@ -285,7 +285,10 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::UsageChanges>())
         .query(&["by", "day", "limit", "pool"]),
     sync_route("GET", "/api/v1/attention", VIEW, attention::get)
-        .operation("getAttention", "List the items that need attention, most urgent first, each with a next step")
+        .operation(
+            "getAttention",
+            "List the items that need attention, most urgent first, each with a suggested action",
+        )
         .response(one::<schema::Attention>()),
     sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "Forecast quota overruns, violations, seat shortages and license expiry")
@@ -304,12 +307,15 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::SeatRulesChanges>())
         .response(one::<schema::SeatType>()),
     async_route("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
-        .operation("reserveSeats", "Reserve seats for user:NAME or group:NAME; 0 removes the reservation")
+        .operation("reserveSeats", "Reserve seats for user:NAME or group:NAME; a count of 0 removes the reservation")
         .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
     sync_route("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
-        .operation("listSeatLine", "List a seat type's queue in order; without the view right, only your own entries")
+        .operation(
+            "listSeatLine",
+            "List a seat type's queue in order; users without the view right see only their own entries",
+        )
         .response(page::<schema::Seat>())
         .query(&["limit", "after", "all"]),
     sync_route("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
@@ -317,11 +323,11 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::SeatDay>())
         .query(&["from", "to"]),
     sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
-        .operation("listSessions", "List sessions and queue entries; without the view right, only your own")
+        .operation("listSessions", "List sessions and queue entries; users without the view right see only their own")
         .response(page::<schema::Seat>())
         .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
-        .operation("checkout", "Take a seat and workers, or join the queue; returns 202 while queued")
+        .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued")
         .request(one::<schema::CheckoutRequest>())
         .response(one::<schema::SeatAnswer>())
         .quick()
@@ -350,7 +356,10 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
     sync_route("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
-        .operation("proveSession", "Get proof for a vendor's program that the vendor's licenses cover your seat")
+        .operation(
+            "proveSession",
+            "Get a seat proof, which a vendor's program uses to verify that your seat is licensed",
+        )
         .response(one::<schema::SeatProof>())
         .query(&["nonce"]),
     async_route("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
@@ -366,7 +375,10 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::SettingsChanges>())
         .response(one::<schema::Settings>()),
     async_route("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
-        .operation("setPolicy", "Choose the behavior where a vendor's product differs from its documentation")
+        .operation(
+            "setPolicy",
+            "Set a policy, which selects the behavior to follow when a vendor's product and documentation disagree",
+        )
         .versioned()
         .request(one::<schema::NewChoice>())
         .response(one::<schema::Settings>()),
@@ -383,7 +395,7 @@ pub static ROUTES: &[Route] = &[
         .operation("savedBackup", "Record that a backup was saved and verified")
         .request(one::<schema::SavedBackup>()),
     sync_route("GET", "/api/v1/cluster", VIEW, cluster::get)
-        .operation("getCluster", "Show the cluster, its members and this node's progress")
+        .operation("getCluster", "Show the cluster, its members and this node's replication status")
         .response(one::<schema::Cluster>()),
     async_route("POST", "/api/v1/cluster/tickets", MANAGE_CLUSTER, |call| Box::pin(cluster::create_ticket(call)))
         .operation("createTicket", "Create a single-use ticket for joining the cluster")
@@ -414,11 +426,11 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
         .operation(
             "upgradeRules",
-            "Adopt the newest rules version that all members support; older builds cannot join afterwards",
+            "Adopt the latest rules version that all members support; older builds cannot join afterwards",
         )
         .response(one::<schema::Cluster>()),
     async_route("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
-        .operation("setTime", "Set cluster time from the clocks of a majority of nodes")
+        .operation("setTime", "Reset cluster time to match the clocks of a majority of nodes")
         .response(one::<schema::Cluster>()),
     async_route("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
         .operation(
@@ -435,12 +447,12 @@ pub static ROUTES: &[Route] = &[
         .operation("signPosition", "Get the current journal position, signed by this node")
         .response(one::<schema::SignedPosition>()),
     async_route("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
-        .operation("journalChain", "Recompute the audit chain up to a position, for comparison with a signed position")
+        .operation("journalChain", "Recompute the audit chain up to a given record, to compare with a signed position")
         .response(one::<schema::JournalChain>())
         .query(&["seq"])
         .long(),
     async_route("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
-        .operation("journalDigest", "Show the journal's digest at a position")
+        .operation("journalDigest", "Show the journal's digest as of a given record")
         .response(one::<schema::Digest>())
         .query(&["seq"]),
     async_route("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))

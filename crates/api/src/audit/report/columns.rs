@@ -16,13 +16,14 @@ const DAY: Column = ("day", "The license day, from midnight to midnight in the c
 const STACK: Column = ("stack", "The stack, which combines all volume licenses of one type.");
 const USED: Column = (
     "used_bytes",
-    "Bytes that slaves reported for the day. Each report is counted once; a late report counts for its original day.",
+    "Bytes that slaves reported for the day. Each report is counted once; late reports count toward the day of use.",
 );
 const OVER: Column = ("over_bytes", "Bytes used in excess of the quota. Using exactly the quota is not an overage.");
 const STATUS: Column = (
     "status",
-    "open: the day has not ended. provisional: late reports are accepted for three days after it ends. final: no more \
-         reports are accepted. as_closed: the total when the day ended; data on late reports is no longer available.",
+    "open: the day has not ended. provisional: late reports are still accepted (for three days after the day ends). \
+         final: no more reports are accepted. as_closed: the total as of the end of the day; data on late reports is \
+         no longer available.",
 );
 const TYPE: Column = ("type", "The type of floating seat.");
 const PEAK_HELD: Column =
@@ -33,12 +34,12 @@ const SERVED: Column =
     ("served", "Requests that waited in the queue and then got a seat. These do not count as denials.");
 const TRUE_DENIALS: Column = (
     "true_denials",
-    "Requests that left the queue without a seat, or were refused because no seat or too few workers were free, the \
-     licenses had expired, or the limit on concurrent users was reached. Every attempt counts.",
+    "Requests that left the queue without a seat, or that were refused because there were not enough free seats or \
+     workers, the licenses had expired, or the concurrent user limit was reached. Each retry is counted separately.",
 );
 const BY_RULE: Column = (
     "refused_by_rule",
-    "Requests refused by the operator's own lists or per-user and per-address limits. These are not true denials.",
+    "Requests refused by an allow or deny list, or a per-user or per-address limit. These are not true denials.",
 );
 const CODE: Column = ("code", "The error code of the refusal.");
 
@@ -82,10 +83,18 @@ pub(super) static LICENSES: Layout = Layout {
         ("license", "The license id: the SHA-256 of the signed content. A license has one row for each entitlement."),
         ("label", "The issuer's name for the license."),
         ("owner", "The licensee."),
-        ("of", "The stack, seat type or gauge that the license applies to. Only stacks of the active group are used."),
+        (
+            "of",
+            "The stack, seat type or gauge that the license applies to. Usage counts only against stacks in the \
+             active license group.",
+        ),
         ("amount", "The amount that the license grants."),
         ("unit", "The unit of the amount."),
-        ("from", "The time (UTC) from which the license was valid: installed, started, and signed by a trusted key."),
+        (
+            "from",
+            "When the license became valid (UTC), meaning that it was installed, its start date had been reached, and \
+             its signing key was trusted.",
+        ),
         ("until", "When the license stopped being valid, or when it will expire. Empty if it never expires."),
         ("ended", "Why the license stopped being valid. Empty if it was still valid when the report was created."),
         ("key", "The id of the issuer key that signed the license. Empty for a built-in license."),
@@ -94,12 +103,12 @@ pub(super) static LICENSES: Layout = Layout {
 
 pub(super) static CORRECTIONS: Layout = Layout {
     file: "corrections.csv",
-    title: "Days recorded with a wrong quota",
+    title: "Days recorded with an incorrect quota",
     printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
-        ("of", "The stack, the seat type, or accounts. A wrong stack quota also affected that stack's pools."),
-        ("unit", "The unit of the numbers."),
+        ("of", "The affected stack or seat type, or \"accounts\". An incorrect stack quota also affected its pools."),
+        ("unit", "The unit of the figures in this row."),
         ("used", "Bytes used on the day, or the peak number of seats taken."),
         (
             "recorded",
@@ -119,8 +128,9 @@ pub(super) static REFUSED: Layout = Layout {
         CODE,
         (
             "refusals",
-            "Refused requests to take or borrow a seat or to run a job, and accounts refused for lack of a seat. Wrong \
-                 passwords and requests that never reached a working cluster are not recorded.",
+            "Refused requests to take or borrow a seat or to run a job, plus account changes refused because no \
+             licensed seat was available. Failed logins and requests that never reached a working cluster are not \
+             included.",
         ),
     ],
 };
@@ -131,7 +141,7 @@ pub(super) static REFUSALS: Layout = Layout {
     printed: 100,
     columns: &[
         ("record", "The journal record of the refusal."),
-        ("time", "Cluster time, in UTC."),
+        ("time", "The time of the refusal (cluster time, in UTC)."),
         ("user", "The user who made the request."),
         ("address", "The client's address. Empty in records written before rules version 6."),
         ("command", "The requested command."),
@@ -155,8 +165,8 @@ pub(super) static STACK_DAYS: Layout = Layout {
         USED,
         (
             "quota_bytes",
-            "The stack's licensed volume for the day, in bytes: the highest total in effect either at the end of the \
-             day or just before a license expired that day. corrections.csv lists exceptions.",
+            "The stack's licensed volume for the day, in bytes. This is the total in effect at the end of the day or, \
+             if higher, just before a license expired that day. See corrections.csv for exceptions.",
         ),
         OVER,
         STATUS,
@@ -176,7 +186,7 @@ pub(super) static POOL_DAYS: Layout = Layout {
         OVER,
         (
             "pool",
-            "The pool's name. Pools are defined by the operator, and a pool can exceed its quota while its stack does not.",
+            "The pool's name. Pools are defined by the operator. A pool can be over quota even if its stack is not.",
         ),
         STACK,
     ],

@@ -85,8 +85,9 @@ impl Corrections {
         }
         let note = days.first().map(|first| {
             format!(
-                "Earlier versions recorded a wrong quota or seat count for {} of these days, starting on {first}. The \
-                     other tables show the recorded values; corrections.csv has the correct ones.",
+                "Earlier versions of Quartermaster recorded an incorrect quota or seat count for {} of the days in \
+                 this period, starting on {first}. The correct values are in corrections.csv; the other tables show \
+                 the values as recorded.",
                 days.len()
             )
         });

@@ -50,12 +50,13 @@ impl Excerpt {
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let old = |seq| {
             format!(
-                "Records up to {seq} predate rules version 6, so their rows are protected only by the \
+                "Records up to {seq} predate rules version 6, so the rows based on them are protected only by the \
                 report's signature."
             )
         };
-        let short =
-            |end: Chain| format!("{FILE} was shortened, so it cannot be checked against positions after {}.", end.seq);
+        let short = |end: Chain| {
+            format!("{FILE} was shortened, so it cannot be checked against signed positions after record {}.", end.seq)
+        };
         self.too_old.map(old).into_iter().chain(self.end.map(short))
     }
 
@@ -89,7 +90,7 @@ pub(super) fn read(
 ) -> Result<(u64, Hash), VerifyError> {
     let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
     while let Some((line, number)) = lines.next() {
-        let (line, broken) = (line?, || invalid(format!("the chain in {FILE} is broken at line {number}")));
+        let (line, broken) = (line?, || invalid(format!("the hash chain in {FILE} is broken at line {number}")));
         let (word, rest) = line.split_once(' ').ok_or_else(broken)?;
         let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
         let seq: u64 = seq.parse().map_err(|_no_number| broken())?;

@@ -200,7 +200,7 @@ impl Report {
         }
         if self.repeated > 0 {
             let note =
-                "refusals exceeded their account's daily limit for audit records. They are counted but not listed.";
+                "refusals are counted but not listed, because the account had reached its daily audit record limit.";
             self.notes.push(format!("{} {note}", self.repeated));
         }
         let Report {
@@ -296,8 +296,12 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };
             // A zone that is replaced before it takes effect never ended a day.
-            (std::mem::replace(zone_noted, until) != until)
-                .then(|| format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
+            (std::mem::replace(zone_noted, until) != until).then(|| {
+                format!(
+                    "Record {seq}: the time zone was changed. Until {until}, license days ended at midnight in {}.",
+                    state.settings.zone
+                )
+            })
         }
         _other => None,
     }

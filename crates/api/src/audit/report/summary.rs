@@ -70,16 +70,22 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     }
     if let Some(day) = with(Status::AsClosed).next_back() {
         notes.push(format!(
-            "Days marked as_closed (the latest is {day}) do not include reports that arrived after they closed."
+            "Days marked as_closed (the latest is {day}) do not include reports that arrived after the day ended."
         ));
     }
     let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
     let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
     if !lost.is_empty() {
-        notes.push(format!("Usage for {} of these days was lost in a restore. Those days have no rows.", lost.len()));
+        notes.push(format!(
+            "Usage for {} of the days in this period was lost in a restore. Those days have no rows.",
+            lost.len()
+        ));
     }
     if !down.is_empty() {
-        notes.push(format!("The cluster was not running on {} of these days. Those days have no rows.", down.len()));
+        notes.push(format!(
+            "The cluster was not running on {} of the days in this period. Those days have no rows.",
+            down.len()
+        ));
     }
     let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
     if unpooled > 0 {

@@ -182,7 +182,7 @@ impl<'a> Rows<'a> {
     }
 
     fn disagrees(&self, seq: u64) -> VerifyError {
-        invalid(format!("a row of {} does not match record {seq}", self.file))
+        invalid(format!("a row in {} does not match record {seq}", self.file))
     }
 }
 

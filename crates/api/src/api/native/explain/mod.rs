@@ -131,7 +131,7 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
         Err(AsOfError::Forgotten { kept_from } | AsOfError::Lost { kept_from, .. }) => {
             let (seq, time) = (kept_from.seq, time(kept_from.time));
             explanation.note = Some(format!(
-                "The state at that time is unknown; history is available only after record {seq} ({time})."
+                "The state at that time is unavailable; history is retained only after record {seq} ({time})."
             ));
             successes::warnings(&mut explanation, record, &State::default());
             since::Watch::new(record, subjects, &State::default())
@@ -158,7 +158,8 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
             subjects
         }
         Outcome::Repeated { seq } => {
-            explanation.rule = format!("A repeated request is applied only once. Its result is in record {seq}.");
+            explanation.rule =
+                format!("A repeated request is applied only once. The original result is in record {seq}.");
             explanation.number("repeats", *seq);
             Vec::new()
         }

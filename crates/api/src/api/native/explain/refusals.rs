@@ -49,17 +49,17 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
     match refusal {
         Refusal::RuleBroken { .. } => because(
             "A request that causes an internal error changes nothing.",
-            ["if the bug had not occurred. Please report it and include the node's log.".to_owned()],
+            ["if the server had not hit a bug. Please report the bug and include the node's log.".to_owned()],
             [],
         ),
         Refusal::ClusterState { .. } => because(
-            "A cluster is initialized once, before all other commands.",
+            "A cluster can be initialized only once, and accepts no other commands until then.",
             ["if the cluster had been initialized exactly once, before any other command.".to_owned()],
             [Nodes],
         ),
         Refusal::CredentialStale => because(
             "Credentials must still be valid when the request is processed.",
-            [format!("if {actor} had logged in again and the account had been enabled.")],
+            [format!("if {actor} had used valid credentials for an enabled account.")],
             [User(actor.clone())],
         ),
         Refusal::NotAllowed { needs: right } => because(
@@ -74,7 +74,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::IdempotencyMismatch { .. } => because(
             "An idempotency key cannot be reused for a different request within a day.",
-            ["if the request had used a new key.".to_owned()],
+            ["if the request had used a new idempotency key.".to_owned()],
             [],
         ),
         Refusal::BadName { what, .. } => because(
@@ -89,12 +89,12 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::RulesUnknown { current, newest, .. } => because(
             "The rules version can only increase, and every node must support it.",
-            [format!("if a version between {current} and {newest} had been requested.")],
+            [format!("if a rules version between {current} and {newest} had been requested.")],
             [Nodes],
         ),
         Refusal::TooMany { what, limit } => because(
             "The number of objects of each kind is limited.",
-            [format!("if the number of {what} had stayed within {limit}.")],
+            [format!("if the number of {what} had not exceeded the limit of {limit}.")],
             [],
         ),
         Refusal::NoSuchKey { key } | Refusal::KeyDistrusted { key, .. } => {
@@ -120,7 +120,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses],
         ),
         Refusal::LastLicenseOfActiveGroup { group } => because(
-            "The active group must keep at least one license.",
+            "The active license group must contain at least one license.",
             [
                 format!("if group {group} had contained another license."),
                 format!("if a group other than {group} had been active."),
@@ -128,7 +128,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses, Stacks],
         ),
         Refusal::BadStack { stack, .. } => because(
-            "A stack belongs to one group.",
+            "Each stack belongs to exactly one license group.",
             [format!("if the license had specified the group that stack {stack} belongs to.")],
             [Stacks],
         ),
@@ -140,19 +140,17 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             ["if the license had never been removed.".to_owned()],
             [Licenses],
         ),
-        Refusal::LicenseRevoked { .. } => because(
-            "A revoked license is never valid again.",
-            ["if the license had not been revoked.".to_owned()],
-            [Licenses],
-        ),
+        Refusal::LicenseRevoked { .. } => {
+            because("Revoking a license is permanent.", ["if the license had not been revoked.".to_owned()], [Licenses])
+        }
         Refusal::LicenseSuperseded { newest, .. } => because(
             "An older revision of a license cannot replace a newer one.",
-            [format!("if the license had been issue number {newest} or later.")],
+            [format!("if the license's issue number had been {newest} or higher.")],
             [Licenses],
         ),
         Refusal::OtherCluster { cluster, .. } => because(
             "A license issued for a specific cluster is valid only in that cluster.",
-            [format!("if the license had been issued for {cluster}.")],
+            [format!("if the license had been issued for cluster {cluster}.")],
             [],
         ),
         Refusal::LimitBelowUse { level, used, limit } => because(
@@ -174,14 +172,14 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses],
         ),
         Refusal::SignedBasicRefused => because(
-            "A policy determines whether signed licenses of type basic are accepted.",
-            ["if the policy elastic_signed_basic had been set to accept.".to_owned()],
+            "A policy determines whether signed licenses of type `basic` are accepted.",
+            ["if the `elastic_signed_basic` policy had been set to `accept`.".to_owned()],
             [Licenses],
         ),
-        Refusal::NoSuchChoice { choice, .. } => missing("choice", &choice.name(), []),
+        Refusal::NoSuchChoice { choice, .. } => missing("policy value", &choice.name(), []),
         Refusal::NoSuchGroup { group } => missing("license group", group, [Stacks]),
         Refusal::GroupUnavailable { group } => because(
-            "Only a group with a license can be activated, and a trial cannot be reactivated.",
+            "A license group can be activated only if it contains a license, and a trial cannot be reactivated.",
             [format!("if group {group} had contained a usable license.")],
             [Licenses, Stacks],
         ),
@@ -198,7 +196,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Stack(stack.clone())],
         ),
         Refusal::MaxPoolExists { pool } => because(
-            "Only one pool in a stack can have the quota MAX.",
+            "Only one pool in a stack can have its quota set to MAX.",
             [format!("if this pool or pool {pool} had been given a quota in bytes.")],
             [Pool(pool.clone())],
         ),
@@ -214,13 +212,13 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Pool(pool.clone()), Slave(slave.clone())],
         ),
         Refusal::NoSuchSlave { slave } => because(
-            "A slave exists only after it has sent a report, and until it is forgotten.",
-            [format!("if slave {slave} had reported before.")],
+            "A slave is known to the cluster from its first usage report until it is removed.",
+            [format!("if slave {slave} had already sent a usage report.")],
             [],
         ),
         Refusal::SlaveReportedToday { slave } => because(
-            "A slave that has reported usage on the current day cannot be forgotten.",
-            [format!("if the day had been closed, and {slave} had reported no usage since.")],
+            "A slave that has reported usage on the current day cannot be removed.",
+            [format!("if the request had been made on a day when {slave} had reported no usage.")],
             [Slave(slave.clone())],
         ),
         Refusal::NoSuchUser { user } => missing("user", user, [User(user.clone())]),
@@ -251,18 +249,18 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             "The number of accounts cannot exceed the number of licensed seats.",
             [
                 "if the licenses had provided a seat for each account.".to_owned(),
-                format!("if enough accounts had been disabled to stay within {seats}."),
+                format!("if enough accounts had been disabled to stay within the limit of {seats}."),
             ],
             [Accounts],
         ),
         Refusal::AdminResetUsed => because(
-            "An administrator reset request can be used only once.",
+            "A request to reset an administrator account can be used only once.",
             ["if a new reset request had been used.".to_owned()],
             [],
         ),
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
         Refusal::TicketExpired { expired, .. } => because(
-            "A ticket is valid for a limited time.",
+            "A join ticket is valid for a limited time.",
             [format!("if the node had joined before {}.", time(*expired))],
             [Nodes],
         ),
@@ -299,29 +297,29 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             "A seat type can limit how many seats each user holds or queues for.",
             [
                 format!("if {user} had held or queued for fewer than {limit} seats."),
-                format!("if the per_user limit of {seat_type} had been higher."),
+                format!("if the `per_user` limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::User(user.clone()))],
         ),
         Refusal::SeatsPerAddress { seat_type, address, limit } => because(
-            "A seat type can limit how many seats each address holds or queues for.",
+            "A seat type can limit how many seats can be held or queued for from one address.",
             [
-                format!("if {address} had held or queued for fewer than {limit} seats."),
-                format!("if the per_address limit of {seat_type} had been higher."),
+                format!("if clients at {address} had held or queued for fewer than {limit} seats."),
+                format!("if the `per_address` limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::Address(address.clone()))],
         ),
         Refusal::ConcurrentUsers { seat_type, users, limit } => because(
             "Licenses can limit the number of concurrent users of a seat type.",
             [
-                format!("if fewer than {limit} users had held or waited for a seat."),
-                format!("if the licenses had allowed {} users.", users + 1),
+                format!("if fewer than {limit} users had held or queued for a seat."),
+                format!("if the licenses had allowed {} concurrent users.", users + 1),
             ],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::AccountLimit { limit, .. } => because(
             "Each account has daily limits, so that it cannot exhaust shared resources.",
-            [format!("if {actor} had written fewer {} on that day.", limit.what())],
+            [format!("if {actor} had stayed within the daily limit for {}.", limit.what())],
             [],
         ),
         Refusal::NoSuchSource { source } => missing("source", source, []),
@@ -341,16 +339,16 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::NameTaken { what, name } => because(
             "A new object must have a unique name.",
-            [format!("if there had been no {what} {}.", truncate(name))],
+            [format!("if {what} {} had not already existed.", truncate(name))],
             [],
         ),
         Refusal::SeatTokenOnly { id } => because(
-            "A seat's token cannot create credentials or access other seats.",
+            "A seat token cannot be used to create credentials or access other seats.",
             [format!("if {actor} had used a password, a login token or an API token.")],
             [Seat(*id)],
         ),
         Refusal::RestrictedToken => because(
-            "A restricted token cannot create credentials.",
+            "A restricted token cannot be used to create credentials.",
             [format!("if {actor} had used a password, a login token or an unrestricted API token.")],
             [],
         ),
@@ -360,18 +358,18 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Seat(*id)],
         ),
         Refusal::SeatIsBorrowed { id, user, until } => because(
-            "A borrowed seat stays with its holder, unless it is released with even_borrowed.",
-            [format!("if {user} had not borrowed the seat until {}.", time(*until))],
+            "A borrowed seat stays with the borrower unless it is released with the `even_borrowed` option.",
+            [format!("if {user} had not borrowed the seat (it is due back at {}).", time(*until))],
             [Seat(*id)],
         ),
         Refusal::BorrowBeyondLicense { seat_type, .. } => because(
             "A seat cannot be borrowed for longer than its licenses allow.",
-            [format!("if each license of {} had allowed borrowing for that long.", truncate(seat_type))],
+            [format!("if every license for {} had allowed borrowing for that long.", truncate(seat_type))],
             [],
         ),
         Refusal::BorrowBeyondLimit { seat_type, borrowed, .. } => because(
             "A seat type limits how many seats can be borrowed at the same time.",
-            [format!("if the borrow_seats limit of {seat_type} had been {} or more.", borrowed + 1)],
+            [format!("if the `borrow_seats` limit of {seat_type} had been {} or more.", borrowed + 1)],
             [Seats(seat_type.clone(), Whose::Borrowers)],
         ),
         Refusal::ReservedBeyondCount { seat_type, free, .. } => because(
@@ -380,7 +378,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SessionClosing { session } => because(
-            "A closing session does not accept new jobs.",
+            "A session that is being closed does not accept new jobs.",
             [format!("if the job had arrived before session {session} was closed.")],
             [Seat(*session)],
         ),
@@ -392,7 +390,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::AuditThreshold { seat_type, read, asked, .. } => because(
             "Audited jobs cannot read more data in one license day than the license's threshold allows.",
-            [format!("if the threshold had been {} or more.", volume(read.saturating_add(*asked)))],
+            [format!("if the license's threshold had been {} or more.", volume(read.saturating_add(*asked)))],
             [Jobs(seat_type.clone())],
         ),
     }
@@ -403,10 +401,10 @@ fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();
     let mut conditions =
-        Vec::from_iter((free > 0).then(|| format!("if the pool had requested at most {}.", volume(free))));
+        Vec::from_iter((free > 0).then(|| format!("if the requested quota had been at most {}.", volume(free))));
     let lacking = volume(asked.saturating_sub(free));
     conditions.push(format!("if another {lacking} had been free in the stack (add a license or shrink other pools)."));
-    because("The quotas of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
+    because("The combined quota of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }
 
 fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4]) -> Reason {
@@ -416,10 +414,7 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
         conditions.push(format!("if the licenses had provided {needed} seats of {seat_type} instead of {count}."));
         // A reserved seat that is returned stays reserved for its owner.
         if needed - count <= held {
-            conditions.push(format!(
-                "if {} of the held seats had been returned, not counting reserved ones.",
-                needed - count
-            ));
+            conditions.push(format!("if {} of the unreserved seats in use had been returned.", needed - count));
         }
     }
     if held < count && kept > 0 {

@@ -9,47 +9,59 @@ use quartermaster_core::domain::time::MAX_LATE_DAYS;
 /// Returns the rule under which a command of this kind succeeds.
 pub(super) const fn of_command(kind: Kind) -> &'static str {
     match kind {
-        Kind::PassTime => "Tokens, lockouts and tickets expire on schedule, and the license day follows the time zone.",
+        Kind::PassTime => {
+            "Tokens, lockouts and tickets expire on schedule, and license days follow the cluster's time zone."
+        }
         Kind::CloseDay => "At the end of a license day, each pool and stack that is over its quota gets a warning.",
-        Kind::InitCluster => "A cluster is created once, with one node and one administrator.",
-        Kind::ChangeSettings | Kind::SetPolicy => "Users who manage the cluster can change its settings.",
-        Kind::AdoptRules => "A new rules version takes effect at the record that adopts it.",
+        Kind::InitCluster => "A cluster is initialized only once, and starts with one node and one administrator.",
+        Kind::ChangeSettings | Kind::SetPolicy => {
+            "Changing the cluster's settings requires the `manage_cluster` right."
+        }
+        Kind::AdoptRules => "A new rules version takes effect as soon as the cluster adopts it.",
         Kind::TrustKey | Kind::DistrustKey => "A signed license is valid only while its issuer's key is trusted.",
         Kind::InstallLicense => "A license signed by a trusted key is valid from its start date until it expires.",
-        Kind::ReplaceLicense => "This product allows only one license at a time, so a new one replaces the old one.",
-        Kind::RemoveLicense => "A removed license stops counting immediately.",
-        Kind::RevokeLicense => "A revoked license stops counting, and can never be installed again.",
-        Kind::GrantBuiltin | Kind::StartGrant => "A built-in license needs no issuer; a trial is granted only once.",
+        Kind::ReplaceLicense => {
+            "Only one license for this product can be installed at a time, so a new license replaces the old one."
+        }
+        Kind::RemoveLicense => "Removing a license immediately withdraws its entitlements.",
+        Kind::RevokeLicense => "A revoked license becomes invalid and can never be installed again.",
+        Kind::GrantBuiltin | Kind::StartGrant => {
+            "Built-in licenses do not need to be signed by an issuer. A trial can be started only once."
+        }
         Kind::StartLicense | Kind::ExpireLicense => "A license is valid from its start date until it expires.",
         Kind::ActivateGroup => "Only one license group is active at a time, and usage counts against its pools.",
-        Kind::CreatePool | Kind::EditPool => "The quotas of a stack's pools cannot exceed the stack's quota.",
-        Kind::DeletePool => "When a pool is deleted, its quota returns to the stack, but its usage still counts.",
-        Kind::ReportUsage => {
-            "Each report is counted once, toward its license day and its slave's pool, even if the quota is exceeded."
+        Kind::CreatePool | Kind::EditPool => "The combined quota of a stack's pools cannot exceed the stack's quota.",
+        Kind::DeletePool => {
+            "Deleting a pool returns its quota to the stack. Usage already reported still counts against the stack."
         }
-        Kind::MoveSlaves => "Moved slaves are removed from their previous pools in the same step.",
+        Kind::ReportUsage => {
+            "Each usage report is counted once against the slave's pool for that license day, even if over quota."
+        }
+        Kind::MoveSlaves => "Moving slaves into a pool also removes them from their previous pools.",
         Kind::DescribeSource | Kind::ReadSource => {
             "A source only mirrors another license server's data and grants no entitlements."
         }
         Kind::CountRefusals => {
-            "If many of an account's requests are refused in one day, only their number is recorded."
+            "After an account has had many refusals in one day, further ones are counted but not audited individually."
         }
-        Kind::ForgetSource => "Users who can edit pools may forget a source.",
-        Kind::EditSlave => "Users who can edit pools may label a slave.",
-        Kind::ForgetSlave => "A slave without usage on the current day can be forgotten.",
-        Kind::CreateUser | Kind::EditUser => "User administrators can grant only rights that they hold.",
+        Kind::ForgetSource => "Removing a source requires the `edit_pools` right.",
+        Kind::EditSlave => "Labeling a slave requires the `edit_pools` right.",
+        Kind::ForgetSlave => "A slave can be removed only if it has reported no usage on the current day.",
+        Kind::CreateUser | Kind::EditUser => "Administrators can grant only rights that they have themselves.",
         Kind::ChangePassword => {
             "Users can change their own password. Changing another user's password requires the `manage_users` right."
         }
         Kind::DeleteUser => "Deleting a user also revokes their tokens.",
-        Kind::PutRole => "User administrators can add only rights that they hold to a role.",
-        Kind::DeleteRole => "A role that is not in use can be deleted.",
+        Kind::PutRole => "Administrators can add a right to a role only if they have that right themselves.",
+        Kind::DeleteRole => "A role can be deleted only if it is not in use.",
         Kind::PutUserGroup | Kind::EditUserGroup | Kind::DeleteUserGroup => "The members of a group inherit its roles.",
-        Kind::CreateToken | Kind::RevokeToken => "A token has its user's rights until it expires or is revoked.",
-        Kind::RecordTokenUse => "The use of a token is recorded at most once an hour.",
-        Kind::LockOut => "Too many failed logins from one address temporarily lock the user out from there.",
-        Kind::UnlockUser => "User administrators can unlock a user.",
-        Kind::ResetAdmin => "Anyone with the cluster's CA key can reset an administrator.",
+        Kind::CreateToken | Kind::RevokeToken => "A token acts on behalf of its owner until it expires or is revoked.",
+        Kind::RecordTokenUse => "A token's last-used time is updated at most once an hour.",
+        Kind::LockOut => {
+            "After too many failed logins from one address, the user is temporarily blocked from that address."
+        }
+        Kind::UnlockUser => "Unlocking a user requires the `manage_users` right.",
+        Kind::ResetAdmin => "Anyone with the cluster's CA key can reset an administrator account.",
         Kind::CreateTicket | Kind::RevokeTicket | Kind::JoinNode => {
             "A node needs a single-use ticket to join the cluster."
         }
@@ -57,40 +69,42 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::RemoveNode => "Removing a node is permanent, and its id is never reused.",
         Kind::Mark => "All nodes compare their state when they reach a marker record.",
         Kind::TakeSeat => {
-            "A seat is granted if one is free and the rules allow it; otherwise the client can wait in the queue."
+            "A seat is granted if its type's rules allow it and one is free. A client can also queue for a seat."
         }
-        Kind::KeepSeat => "A heartbeat renews the lease of a seat, or of a place in the queue.",
-        Kind::ClaimSeat => "A seat's holder can request a new token for it.",
-        Kind::ReturnSeat => "A holder can return a seat or leave the queue.",
-        Kind::ReleaseSeat => "Users who manage seats can release another user's seat.",
-        Kind::BorrowSeat => "Seat types limit borrowing. A borrowed seat needs no heartbeats.",
-        Kind::ReserveSeats => "Reserved seats are kept for their user or group.",
-        Kind::SetSeatRules => "Users who manage seats control who can take each type of seat, and how many.",
+        Kind::KeepSeat => "A heartbeat renews the lease on a seat or queue entry.",
+        Kind::ClaimSeat => "The holder of a seat can request a new seat token.",
+        Kind::ReturnSeat => "Users can return their own seats or leave the queue.",
+        Kind::ReleaseSeat => "Releasing another user's seat requires the `manage_seats` right.",
+        Kind::BorrowSeat => {
+            "A seat can be borrowed within the limits set for its type, and needs no heartbeats while borrowed."
+        }
+        Kind::ReserveSeats => "A reserved seat is available only to the user or group it is reserved for.",
+        Kind::SetSeatRules => "Changing a seat type's access rules and limits requires the `manage_seats` right.",
         Kind::GrantSeats => "Free seats go to queued clients by priority, then in order of arrival.",
-        Kind::ExtendSeats => "An outage does not end sessions or queue entries.",
+        Kind::ExtendSeats => "Leases are extended after an outage, so that sessions and queue entries survive it.",
         Kind::ExpireSeats => "A session or queue entry ends when its lease expires.",
         Kind::SubmitJob | Kind::CancelJob | Kind::EndJob => "A session can run one job per worker at a time.",
-        Kind::CloseSession => "A closed session ends when its jobs have finished.",
-        Kind::SetTime => "An administrator can set cluster time from the clocks of a majority of nodes.",
+        Kind::CloseSession => "A session that is being closed ends once its jobs have finished.",
+        Kind::SetTime => "An administrator can reset cluster time to match the clocks of a majority of nodes.",
         Kind::Backup => "The cluster records its backups and their outcomes.",
-        Kind::RestoreCluster => "A restored cluster continues from the last saved record, under a new id.",
+        Kind::RestoreCluster => "A restored cluster gets a new id and resumes from the last record that was backed up.",
     }
 }
 
 /// Returns the condition under which a refused report would have been counted.
 pub(super) fn of_report(refusal: &ReportRefusal) -> String {
     let condition = match refusal {
-        ReportRefusal::TooOld => &format!("had arrived within {MAX_LATE_DAYS} days after its license day"),
-        ReportRefusal::GapClosed => "had arrived before its gap in the sequence was closed",
+        ReportRefusal::TooOld => &format!("had arrived within {MAX_LATE_DAYS} days of the end of its license day"),
+        ReportRefusal::GapClosed => "had arrived while the cluster was still waiting for its sequence number",
         ReportRefusal::EpochClosed => "had arrived before its epoch was closed",
-        ReportRefusal::TimeRequired => "had included a sequence number, or a time within the last hour",
+        ReportRefusal::TimeRequired => "had included a sequence number, or a timestamp within the last hour",
         ReportRefusal::Unidentified => "had included a sequence number or a report id",
         ReportRefusal::Overflow => "had not overflowed the byte counters",
         ReportRefusal::NotYourSlave => "had come from an account authorized to report for that slave",
         ReportRefusal::TooManyReportIds => "had used a sequence number instead of a report id",
         ReportRefusal::TooManyBytes => "had been within the daily limits for its slave and account",
-        ReportRefusal::TooManySlaves => "had come from a known slave",
-        ReportRefusal::Malformed => "had contained a valid GUID, rows and levels",
+        ReportRefusal::TooManySlaves => "had come from a slave already known to the cluster",
+        ReportRefusal::Malformed => "had contained a valid GUID and well-formed rows and levels",
     };
     format!("if the rejected report {condition}.")
 }

@@ -88,7 +88,7 @@ impl Watch<'_> {
         let is_again = later.kind == self.record.kind && *actor == self.record.actor.user;
         // A successful checkout may only have been queued.
         if is_again && later.kind != CommandKind::TakeSeat && std::mem::take(&mut self.is_open) && findings.is_empty() {
-            findings.push(format!("a later {} by {actor} succeeded", later.kind.name()));
+            findings.push(format!("a later {} request by {actor} succeeded", later.kind.name()));
         }
         findings
     }
@@ -120,7 +120,7 @@ impl Watch<'_> {
         let first = if self.holders.len() > 1 { " first" } else { "" };
         let (id, user, cause) = (session.id, session.user.clone(), cause.name().replace('_', " "));
         self.holders.clear();
-        Some(format!("seat {id} of {user} was freed{first} ({cause})"))
+        Some(format!("seat {id}, held by {user}, was freed{first} ({cause})"))
     }
 
     /// Reports a change to one of the subjects.
@@ -137,29 +137,31 @@ impl Watch<'_> {
             Event::LicenseStarted { license } => format!("license \"{}\" became valid", self.licenses.get(license)?),
             Event::LicenseExpired { license } => format!("license \"{}\" expired", self.licenses.get(license)?),
             Event::KeyTrusted { key } if is_subject() => format!("{actor} trusted key {}", key.id),
-            Event::KeyDistrusted { key } if is_subject() => format!("{actor} distrusted key {key}"),
-            Event::GroupActivated { group } if is_subject() => format!("{actor} activated group {group}"),
-            Event::WarningsReset { stack, .. } if about.stack(stack) => format!("the warnings of {stack} were reset"),
+            Event::KeyDistrusted { key } if is_subject() => format!("{actor} stopped trusting key {key}"),
+            Event::GroupActivated { group } if is_subject() => format!("{actor} activated license group {group}"),
+            Event::WarningsReset { stack, .. } if about.stack(stack) => {
+                format!("the warnings for stack {stack} were reset")
+            }
             Event::PoolCreated { name, stack, quota: new, .. } if about.stack(stack) || is_subject() => {
                 self.pools.insert(name.clone());
                 format!("{actor} created pool {name} with a quota of {}", quota(new))
             }
             Event::PoolEdited { name, quota: new, .. } if self.pools.contains(name) || is_subject() => {
-                format!("{actor} edited pool {name}; its quota was {} afterwards", quota(new))
+                format!("{actor} edited pool {name} (resulting quota: {})", quota(new))
             }
             Event::PoolDeleted { name } if self.pools.contains(name) || is_subject() => {
                 format!("{actor} deleted pool {name}")
             }
             Event::SlaveForgotten { slave } if is_subject() => format!("{actor} removed slave {slave}"),
-            Event::UserPut { name, .. } if is_subject() => format!("{actor} saved user {name}"),
+            Event::UserPut { name, .. } if is_subject() => format!("{actor} created or updated user {name}"),
             Event::UserDeleted { name } if is_subject() => format!("{actor} deleted user {name}"),
             Event::UserUnlocked { name } if is_subject() => format!("{actor} unlocked user {name}"),
-            Event::RolePut { name, .. } if is_subject() => format!("{actor} saved role {name}"),
+            Event::RolePut { name, .. } if is_subject() => format!("{actor} created or updated role {name}"),
             Event::RoleDeleted { name } if is_subject() => format!("{actor} deleted role {name}"),
             Event::NodeJoined { node, .. } if is_subject() => format!("node {node} joined or changed its addresses"),
             Event::NodeRemoved { node } if is_subject() => format!("node {node} was removed"),
             Event::Seat(SeatEvent::RulesSet { seat_type, .. }) if about.seat_type(seat_type) => {
-                format!("{actor} changed the rules of {seat_type}")
+                format!("{actor} changed the rules for seat type {seat_type}")
             }
             Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if about.seat_type(seat_type) => {
                 format!("{actor} reserved {seats} seats of {seat_type} for {principal}")

@@ -165,7 +165,7 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
     for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
         let (over, all) = (volume(over_bytes(used)), volume(used.used_bytes));
-        explanation.would_pass_if.push(format!("if {what} had used {over} less, or its quota had been {all}."));
+        explanation.would_pass_if.push(format!("if {what} had used {over} less, or if its quota had been {all}."));
     }
 }
 
