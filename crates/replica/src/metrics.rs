@@ -21,17 +21,17 @@ pub enum Kind {
     Histogram,
 }
 
-/// The origin of a metric's value.
+/// Where a metric's value comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// Recorded by this process when the event happens.
     Recorded,
-    /// Read from the replicated state or the node's status at each scrape, so that a series ends with the object it
-    /// describes.
+    /// Read from the replicated state or the node's status at each scrape, so that a series disappears when the object
+    /// it describes is removed.
     Scraped,
 }
 
-/// One entry of the table.
+/// The definition of one metric.
 #[derive(Debug)]
 pub struct Metric {
     /// The full name, including the unit.
@@ -44,7 +44,8 @@ pub struct Metric {
     pub help: &'static str,
     /// The names of the labels.
     pub labels: &'static [&'static str],
-    /// The label values of the series that exist from the start. If empty, only a metric without labels has one.
+    /// The label values of the series that exist from the start. If this is empty, a metric with labels starts with no
+    /// series, and a metric without labels starts with its single series.
     pub series: &'static [&'static [&'static str]],
 }
 
@@ -183,7 +184,7 @@ impl Metric {
 
 use Kind::{Counter, Gauge, Histogram};
 
-/// Metrics with the names of another product, for its existing dashboards.
+/// Metrics that use another product's names, so that its existing dashboards keep working.
 pub const FOREIGN: [&str; 4] = [CLUSTER_SHARDS_LIMIT, LICENSE_SHARDS_LIMIT, BDB_SHARDS_USED, LICENSE_EXPIRATION_DAYS];
 const SHARDS: [&str; 2] = ["cluster", "shard_type"];
 

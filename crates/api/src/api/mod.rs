@@ -127,8 +127,8 @@ impl Context {
         self.signer.as_ref()?.site()
     }
 
-    /// Returns this node's URL from the cluster membership. The `Host` header is no substitute: some clients omit the
-    /// port, and HTTP/2 does not send it.
+    /// Returns this node's URL from the cluster membership. The `Host` header cannot be used instead: some clients omit
+    /// the port, and HTTP/2 does not send it.
     #[must_use]
     pub fn own_url(&self) -> String {
         let status = self.replica.status();
@@ -163,7 +163,7 @@ pub struct Call {
     /// The caller; `None` for public endpoints only.
     pub caller: Option<Caller>,
     pub credentials: Option<Credentials>,
-    /// The state that the caller was authenticated against. Reads are served from it. A write releases it.
+    /// The state that the caller was authenticated against. Reads are served from it. Submitting a write releases it.
     pub view: Option<View>,
 }
 
@@ -205,7 +205,7 @@ pub trait Dialect: 'static {
     fn prepare(_cx: &Context, _head: &mut Head) -> Result<(), ApiError> {
         Ok(())
     }
-    /// Returns true if this request needs the extended deadline even though its route normally does not.
+    /// Returns true if this request needs the extended deadline, even though its route is not marked as long.
     fn is_long(_head: &Head) -> bool {
         false
     }
@@ -343,7 +343,7 @@ impl Call {
     /// Parses the first path parameter as a number.
     ///
     /// # Errors
-    /// Fails if the parameter is not a number. This is reported as an unknown path.
+    /// Fails if the parameter is not a number. The error is the same as for an unknown path.
     pub fn number(&self) -> Result<u64, ApiError> {
         self.path_param(0).parse().map_err(|_no_number| BadRequest::UnknownPath.into())
     }

@@ -16,7 +16,7 @@ use super::response::{BodyStream, Content, Response};
 /// sent.
 const CHUNKS_AHEAD: usize = 1;
 
-/// Maximum number of medium-sized requests on the replica's thread. If all are ready at once, they take about 20 ms.
+/// Maximum number of concurrent medium-sized requests on the replica's thread. Together they take about 20 ms.
 const MAX_MEDIUM_REQUESTS: usize = 64;
 
 /// A handle to the runtime for slow requests.
@@ -39,7 +39,8 @@ impl Offload {
         Arc::clone(&self.inline_permits).try_acquire_owned().ok()
     }
 
-    /// Spawns `work` immediately. Dropping the returned future cancels it, and a panic in it is propagated to the caller.
+    /// Spawns `work` immediately. Dropping the returned future cancels the task. If the task panics, the panic is
+    /// propagated to the caller.
     pub fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,

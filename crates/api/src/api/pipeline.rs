@@ -20,8 +20,9 @@ use super::router::{PathParams, Route};
 use super::{Call, Context, Dialect, Needs, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials};
 
-/// Maximum body size (about 20 reports) of a request that always runs on the thread that received it. That thread may
-/// also run the replica, and a few batches of 1,000 reports could delay heartbeats long enough to cause an election.
+/// Maximum body size (about 20 reports) for a quick request to always run on the thread that received it. That thread
+/// may also run the replica, where a few batches of 1,000 reports could delay heartbeats long enough to cause an
+/// election.
 const MAX_QUICK_BYTES: u64 = 4 << 10;
 /// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
 /// reports, or 0.3 ms of work.
@@ -170,8 +171,8 @@ async fn authenticate_and_handle<D: Dialect>(
     };
     match known {
         Ok(known) => {
-            // Refusals are journaled too, so an account that is over its journal limit must be stopped before it
-            // proposes anything.
+            // Refusals are journaled too, so requests from an account that has exceeded its journal limit must be
+            // rejected before they are proposed.
             if let Some(((caller, view), _)) = &known
                 && head.method != Method::GET
                 && head.method != Method::HEAD
@@ -211,8 +212,9 @@ async fn caller(
         Err(error) if reads => Err(error.into()),
         Err(error) => {
             let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            // Nothing has changed, so a second check would fail too. Tokens are the exception: the first check may have
-            // relied on this node's clock alone, and the linearizable read has since consulted the other nodes.
+            // The state has not changed, so a second check would fail too. Tokens are the exception: the first check
+            // may have relied on this node's clock alone, and the linearizable read has since consulted the other
+            // nodes.
             if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
                 return Err(error.into());
             }

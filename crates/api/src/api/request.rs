@@ -143,7 +143,7 @@ impl Head {
         split_path(&self.encoded_path, true)
     }
 
-    /// Caps the deadline at `max` from now.
+    /// Moves the deadline earlier if it is more than `max` from now.
     pub fn within(&mut self, max: Duration) {
         self.deadline = self.deadline.min(Instant::now() + max);
     }

@@ -89,7 +89,7 @@ impl Response {
         Response { status: StatusCode::OK, headers, body: Content::Stream(chunks) }
     }
 
-    /// Adds a header, unless the value is not a valid header value.
+    /// Adds a header. An invalid header value is silently ignored.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: &str) -> Response {
         if let Ok(value) = HeaderValue::from_str(value) {

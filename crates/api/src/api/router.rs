@@ -1,4 +1,4 @@
-//! Route tables. Each dialect has one, and it drives dispatch, authorization, metrics, the OpenAPI document and tests.
+//! Route tables. Each dialect has one, which drives dispatch, authorization, metrics, the OpenAPI document and tests.
 //! Adding an endpoint takes one route and one handler.
 
 use std::borrow::Cow;
@@ -45,8 +45,9 @@ pub struct Route {
     pub path: &'static str,
     pub needs: Needs,
     pub handler: Handler,
-    /// True if a request with a short body costs no more than a few usage reports. Such a request runs on the thread
-    /// that received it, without a timer, so everything that the handler awaits must have its own deadline.
+    /// True if handling a request with a short body costs no more than processing a few usage reports. Such a request
+    /// runs on the thread that received it, without a timeout, so everything that the handler awaits must have its own
+    /// deadline.
     pub is_quick: bool,
     /// True for streams and long polls, which get an extended deadline.
     pub is_long: bool,
@@ -178,7 +179,7 @@ impl Route {
         Route { docs: Docs { statuses, ..self.docs }, ..self }
     }
 
-    /// Returns true if the route's method does not change anything.
+    /// Returns true if the route's HTTP method is read-only.
     #[must_use]
     pub fn reads(&self) -> bool {
         matches!(self.method, "GET" | "HEAD" | "OPTIONS")

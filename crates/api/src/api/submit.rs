@@ -73,8 +73,8 @@ impl Call {
     /// Submits a command on behalf of the caller, binding the idempotency key to `body`. A refusal is returned as an
     /// [`ApiError`].
     ///
-    /// This releases the call's view, because holding it would force the state machine to copy whatever it modifies. Use
-    /// the view in the reply afterwards.
+    /// This releases the call's view, because holding it would force the state machine to copy whatever it modifies.
+    /// Afterwards, use the reply's view instead.
     ///
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.
@@ -112,7 +112,7 @@ impl Call {
     async fn check_reply(&self, reply: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
         self.head.record.set(reply.seq);
         match (&reply.outcome, &self.credentials) {
-            // This case is rare, and without boxing it would enlarge the future of every write.
+            // This case is rare, so box its future to avoid enlarging the future of every write.
             (Outcome::Refused(Refusal::CredentialStale), Some(credentials)) => {
                 Box::pin(self.submit_again(credentials, key, reply)).await
             }
@@ -158,7 +158,7 @@ pub async fn submit(
     check_outcome(reply)
 }
 
-/// The states before and after the command of a dry run.
+/// The states before and after a dry run.
 #[derive(Debug, Clone)]
 pub struct Preview {
     pub before: View,

@@ -18,7 +18,7 @@ pub struct Failures {
 struct Failed {
     times: u32,
     until: Instant,
-    /// The user's unlock counter when the failures were counted. A later unlock invalidates them.
+    /// The value of the user's unlock counter when these failures were counted. A later unlock resets the count.
     unlocked: Option<u64>,
 }
 
@@ -42,8 +42,8 @@ impl Failures {
         failed.times
     }
 
-    /// Returns the remaining lockout time in seconds if the pair has reached the given number of failures since the
-    /// user was last unlocked.
+    /// Returns the remaining lockout time in seconds, if this user has had at least `most` failed logins from this
+    /// address since the last unlock.
     #[must_use]
     pub fn locked(&self, user: &str, address: &str, most: u32, unlocked: Option<u64>) -> Option<u64> {
         let now = Instant::now();
@@ -62,7 +62,7 @@ impl Failures {
     }
 }
 
-/// Drops the pairs that have expired. If that is not enough, drops the half closest to expiry.
+/// Drops the pairs that have expired. If that is not enough, also drops the half of the entries that expire soonest.
 fn make_room(pairs: &mut HashMap<(String, String), Failed>, now: Instant) {
     pairs.retain(|_, failed| failed.until > now);
     if pairs.len() >= MAX_PAIRS {

@@ -50,7 +50,7 @@ pub enum AuthError {
     Forbidden { needs: Right },
     /// The queue of password checks is full.
     Busy,
-    /// The license for this account has expired and does not allow further logins.
+    /// The license that covers this account has expired and does not allow further logins.
     LicenseEnded,
 }
 
@@ -203,7 +203,8 @@ impl Access {
             Credentials::Verified(actor) => {
                 Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
             }
-            // This future is about 1,500 bytes. Boxing it keeps it out of requests that use a token.
+            // This future is about 1,500 bytes. Box it so that it does not enlarge the future of every request,
+            // including those that use a token.
             Credentials::Password { user, password } => {
                 let address = client_address(state.rules, peer);
                 let known = Box::pin(self.by_password(user, password, state, &address)).await;
@@ -228,8 +229,8 @@ impl Access {
         Ok(caller)
     }
 
-    /// Returns true if the password is correct. A recently verified password takes microseconds. An unknown user takes
-    /// as long as a wrong password, so timing does not reveal which accounts exist.
+    /// Returns true if the password is correct. Checking a recently verified password takes microseconds. Rejecting an
+    /// unknown user takes as long as rejecting a wrong password, so timing does not reveal which accounts exist.
     async fn is_right(
         &self,
         user: &str,
@@ -287,7 +288,8 @@ impl Access {
         }
     }
 
-    /// Returns the remaining lockout time in seconds for this user and address, whether replicated or still local.
+    /// Returns the remaining lockout time in seconds for this user and address, whether or not the lockout has been
+    /// replicated yet.
     fn locked(&self, user: &str, address: &str, state: &State) -> Option<u64> {
         let replicated = account::locked_until(state, &user.into(), &address.into());
         match replicated {
@@ -334,8 +336,8 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     };
     let credential = Credential::Token { id: token.id, version: token.version };
     let seat = seat_token::seat_of(state, credential);
-    // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only the log can
-    // end it.
+    // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only a log entry
+    // can end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
     if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
         return Err(if token.kind == TokenKind::Seat {

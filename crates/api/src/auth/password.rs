@@ -35,7 +35,7 @@ fn argon2() -> Argon2<'static> {
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
 }
 
-/// Why a password cannot be set.
+/// An error that prevents a password from being set.
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
     /// The password is too short or too long. Contains its length in bytes.
@@ -136,8 +136,8 @@ impl Hasher {
     /// Verifies a password. For an unknown user `hash` is `None`, and a dummy hash is checked so that the check takes
     /// equally long.
     ///
-    /// `before` runs when the job leaves the queue and may reject it. `wrong` runs after a mismatch, before the next job
-    /// starts. Together they let a lockout stop a burst of guesses that is already queued.
+    /// `before` runs when the job is dequeued, and may reject the job. `wrong` runs after a mismatch, before the next
+    /// job starts. Together they let a lockout stop a burst of guesses that is already queued.
     pub(super) async fn verify<T: Send + 'static>(
         &self,
         password: &str,

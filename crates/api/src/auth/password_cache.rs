@@ -1,8 +1,9 @@
 //! Cache of recently verified passwords, so that Basic authentication on every request costs microseconds.
 //!
 //! Each entry is an HMAC of the user name, the stored password hash and the password, under a random key that never
-//! leaves this process. Changing a password changes the stored hash, so the cache needs no invalidation. The password's
-//! version would not be enough: a user that is deleted and recreated starts at the same version again.
+//! leaves this process. Changing a password changes the stored hash, so the cache needs no invalidation. Using the
+//! password's version number instead would not be safe: a user that is deleted and recreated starts at the same version
+//! again.
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
@@ -100,7 +101,7 @@ impl Drop for SharedCheck<'_> {
     fn drop(&mut self) {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         // Drop the reference under the lock. Otherwise two requests that end together could each see the other's
-        // reference.
+        // reference, and neither would remove the check.
         let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
         if is_last {
             running.remove(&self.key);

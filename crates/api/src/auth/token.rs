@@ -23,7 +23,7 @@ pub fn fresh() -> Result<(String, Hash), Unavailable> {
 /// forward.
 ///
 /// Expiry is in cluster time, so a node that checks its own clock would see the token as already expired. The step is
-/// therefore appended to the token, where every node can read it and the hash protects it.
+/// therefore appended to the token, so that every node can read it. The token's hash protects it from tampering.
 ///
 /// # Errors
 /// Fails if the system cannot provide random bytes.
@@ -38,7 +38,7 @@ pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), Unavailable> {
     Ok((token, hash))
 }
 
-/// Returns the time step that was pending when this token was created.
+/// Returns the forward step of cluster time, in milliseconds, that was pending when this token was created.
 pub(super) fn step_ms(token: &str) -> u64 {
     token.get(PREFIX.len() + RANDOM_CHARS..).and_then(|step| step.parse().ok()).unwrap_or(0)
 }

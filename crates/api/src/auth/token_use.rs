@@ -44,7 +44,7 @@ impl PendingUses {
     }
 }
 
-/// Filters out tokens that no longer exist or that another node has recorded in the meantime.
+/// Filters out tokens that no longer exist or whose use another node has recorded in the meantime.
 fn still_due(state: &State, ids: &[u64]) -> Vec<u64> {
     let tokens = ids.iter().filter_map(|id| state.accounts.tokens.get(*id));
     tokens.filter(|token| is_due(state, token)).map(|token| token.id).collect()

@@ -20,7 +20,7 @@ use crate::{ignore, metrics};
 const MAX_QUEUED_ORDERS: usize = 64;
 /// Number of distinct checkpoint offsets. Five is the largest common cluster size, so each node gets its own offset.
 const PHASES: u64 = 5;
-/// Extra checkpoints, which speed up as-of queries, are only written while a checkpoint is at most this large.
+/// Extra checkpoints speed up as-of queries. They are only written if a checkpoint is no larger than this.
 const MAX_SMALL_STATE_BYTES: u64 = 32 << 20;
 /// Minimum log growth between extra checkpoints.
 const MIN_EXTRA_BYTES: u64 = 16 << 20;
@@ -46,7 +46,7 @@ pub struct FlushPolicy {
     /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is
     /// purged when it reaches twice this size.
     pub keep_log_bytes: u64,
-    /// True if the oldest bulk records are dropped before their retention ends when the disk is nearly full.
+    /// True if the oldest bulk records may be dropped before their retention period ends when the disk is nearly full.
     pub drop_when_full: bool,
 }
 
@@ -183,7 +183,7 @@ struct Extra {
     log_bytes: u64,
     /// The time of that checkpoint.
     at: Instant,
-    /// The position of the latest day-closing record as of that checkpoint.
+    /// The position of the latest record that closed a day, as of that checkpoint.
     day_closed: Option<u64>,
     /// The size of that checkpoint, once it is known.
     bytes: Option<u64>,

@@ -9,7 +9,7 @@ const MIN_DAYS: u32 = 30;
 /// The size and growth of the journal and its older checkpoints, in bytes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Growth {
-    /// Size of the usage records and checkpoints for each closed day that is retained, oldest first.
+    /// Size of the usage records and checkpoints for each retained closed day, oldest first.
     pub closed: VecDeque<u64>,
     /// Size of the usage records and checkpoints for the current day.
     pub open: u64,

@@ -21,7 +21,7 @@ use crate::types::{TypeConfig, encoding};
 pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
 /// Maximum size of the tail. If the tail grows larger, this node rejects writes until the disk has caught up.
 pub(crate) const MAX_TAIL_BYTES: usize = 512 << 20;
-/// Key of the metadata row that holds the [`Position`] of the database's end.
+/// Key of the metadata row that holds the [`Position`] at which the database ends.
 pub(crate) const POSITION_KEY: &str = "position";
 /// Format version of the position row.
 const POSITION_FORMAT: u8 = 1;
@@ -45,13 +45,13 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Encodes the position as the database's meta row.
+    /// Encodes the position as the database's metadata row.
     #[must_use]
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(POSITION_FORMAT, self)
     }
 
-    /// Decodes the database's meta row.
+    /// Decodes the database's metadata row.
     ///
     /// # Errors
     /// Fails if the bytes are not a valid position.
@@ -97,8 +97,8 @@ pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
     Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..) })
 }
 
-/// Records that have been applied but not yet written to the database. They are stored as one chunk per apply, so
-/// that readers hold the lock only while they copy a few pointers.
+/// Records that have been applied but not yet written to the database. They are stored as one chunk per group of
+/// applied entries, so that readers hold the lock only while they copy a few pointers.
 #[derive(Debug, Default)]
 struct Tail {
     chunks: VecDeque<Arc<Chunk>>,
@@ -311,7 +311,7 @@ impl Journal {
         self.with_db(|db| db.get(seq))?.map(stored).transpose()
     }
 
-    /// Closes the database, lets `swap` replace it, and continues from the new database with an empty tail.
+    /// Closes the database, lets `swap` replace it, and switches to the new database with an empty tail.
     ///
     /// # Errors
     /// Fails if `swap` fails. The journal then stays closed.

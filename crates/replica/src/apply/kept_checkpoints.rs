@@ -2,8 +2,8 @@
 //! for as long as the records after them are retained:
 //!
 //! - the first checkpoint of each license day, because history starts there once the earlier days are dropped;
-//! - one for each range of the journal that is as large as a checkpoint. These take no more space than the journal,
-//!   and replaying such a range takes about as long as loading a checkpoint.
+//! - one each time the journal grows by the size of a checkpoint. These take no more space than the journal, and
+//!   replaying the records between two of them takes about as long as loading a checkpoint.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;

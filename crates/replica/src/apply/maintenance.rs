@@ -19,7 +19,7 @@ const SCRUB_BYTES: u64 = 16 << 20;
 const REQUEST_BYTES: u64 = 32 << 20;
 /// Time between the end of one full scrub and the start of the next.
 const SCRUB_PAUSE: Duration = Duration::from_secs(24 * 3_600);
-/// Delay after an error.
+/// Delay before retrying after an error.
 const RETRY: Duration = Duration::from_secs(60);
 
 /// The results of maintenance and retention. They are cached so that status requests never wait for the disk.

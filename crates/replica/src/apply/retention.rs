@@ -13,8 +13,8 @@ use crate::types::ShortPast;
 
 /// Key of the metadata row that holds the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
-/// Key of the metadata row that holds the position up to which rows were dropped because the disk was nearly full.
-/// Written only under rules version 8.
+/// Key of the metadata row that holds the position up to which rows were dropped because the disk was nearly full. It
+/// is only written under rules version 8.
 const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
 
 /// The reason for dropping bulk rows.
@@ -36,7 +36,7 @@ pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
     let today = published.state.calendar.today;
     let position = shared.journal.position();
     if shared.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
-        // The next sweep will find this checkpoint and drop the rows.
+        // The next sweep can drop the rows once this checkpoint exists.
         shared.flusher.order(Order::Checkpoint);
     }
     note_short_past(shared, &position, settings, today)
@@ -116,7 +116,7 @@ fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes
     too_old.or(too_many)
 }
 
-/// Returns the number of closed days still stored, or `None` if no day within the retention period has been dropped.
+/// If days within the retention period have been dropped, returns the number of closed days that remain.
 fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
     let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
     let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));

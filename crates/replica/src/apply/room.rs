@@ -22,14 +22,15 @@ const MIN_KEPT_DAYS: u32 = 4;
 const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
 /// Free space that a node needs for its log, flushes and merges. A small disk reserves an eighth of its size instead.
 const RESERVE_BYTES: u64 = 512 << 20;
-/// The time between two forecasts.
+/// Interval between forecasts.
 const FORECAST_INTERVAL: Duration = Duration::from_secs(15);
 /// The windows, in closed days, over which growth is measured. The highest rate is used, so that a quiet day does not
 /// clear the warning and new slaves affect the forecast within a day.
 const MEASURED_DAYS: [usize; 2] = [1, 7];
-/// Minimum period over which growth is averaged, so that a new cluster's first writes are not mistaken for a trend.
+/// Minimum period over which growth is averaged, so that a new cluster's initial writes are not mistaken for a trend.
 const MIN_MEASURED_MS: u64 = 10 * 60_000;
-/// Delay after a drop that did not restore the reserve, for example because file system snapshots keep deleted files.
+/// Time to wait before dropping more days if the last drop did not free enough space, for example because file system
+/// snapshots still hold the deleted files.
 const DROP_PAUSE: Duration = Duration::from_secs(3_600);
 /// Interval at which an unchanged warning is repeated.
 const REMINDER: Duration = Duration::from_secs(24 * 3_600);
@@ -44,7 +45,7 @@ struct Now {
     position: Position,
 }
 
-/// The reason why nothing is dropped even though the disk is nearly full.
+/// Explains why no records are dropped even though the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 enum Kept {
     #[error("drop_when_full is off")]
@@ -68,7 +69,7 @@ pub(crate) struct Watch {
     forecast_at: Option<Instant>,
     /// The time of the last drop, unless the reserve has been restored since.
     dropped_at: Option<Instant>,
-    /// The time of the last forecast warning, and the days left that it reported.
+    /// The time of the last forecast warning, and the number of remaining days that it reported.
     warned: Option<(Instant, u32)>,
     /// The most recently logged reason for not dropping records while the disk is nearly full.
     kept: Option<Kept>,
@@ -125,8 +126,8 @@ impl Watch {
         Ok(())
     }
 
-    /// Allows early drops only under rules version 8. Before that, a downgrade is possible, and older versions expect
-    /// the full retention period.
+    /// Allows early drops only under rules version 8. Under earlier rules, a downgrade is still possible, and older
+    /// versions expect the full retention period.
     fn may_drop(&self, rules: u32) -> Result<(), Kept> {
         match (self.drop_when_full, rules.drops_usage_when_full()) {
             (false, _) => Err(Kept::TurnedOff),
@@ -135,7 +136,7 @@ impl Watch {
         }
     }
 
-    /// Drops the fewest days needed to restore the reserve. If nothing can be dropped, returns the reason.
+    /// Drops the fewest days needed to regain the reserved free space. If nothing can be dropped, returns the reason.
     fn make_room(&mut self, shared: &Shared, now: &Now, reserve: u64) -> Result<Option<Kept>, Unreadable> {
         shared.snapshots.release();
         if let Err(why) = self.may_drop(now.rules) {
@@ -204,9 +205,9 @@ fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     &older[..older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS)).map_or(0, |last| last + 1)]
 }
 
-/// Returns the number of days to drop, or `None` if no number restores the reserve. `free[n]` is the free space after
-/// dropping `n` days. The target is 25% above the reserve, because the sizes are estimates and the journal keeps
-/// growing.
+/// Returns the number of days to drop, or `None` if dropping days cannot restore the reserve. `free[n]` is the free
+/// space after dropping `n` days. The target is 25% above the reserve, because the sizes are estimates and the journal
+/// keeps growing.
 fn days_to_drop(free: &[u64], reserve: u64) -> Option<usize> {
     let first = free.iter().position(|free| *free >= reserve)?;
     let ample = free.iter().position(|free| *free >= reserve + reserve / 4);
@@ -247,7 +248,7 @@ fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
         let from = starts[starts.len().saturating_sub(days + 1)];
         let record =
             db.audit_range(from - 1, 1, 0)?.pop().and_then(|row| Record::decode(&stored(row).ok()?.bytes).ok());
-        // A record can be in the future if cluster time was set back.
+        // A record's timestamp can be in the future if cluster time was set back.
         let Some(ms) = record.and_then(|record| now.time.0.checked_sub(record.at.0)) else { continue };
         let per_day = |bytes: u64| {
             u64::try_from(u128::from(bytes) * u128::from(24 * HOUR_MS) / u128::from(ms.max(MIN_MEASURED_MS)))

@@ -94,8 +94,8 @@ async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
     Ok(shared.snapshots.replace(dir, meta(&position)))
 }
 
-/// Returns a snapshot from which a peer can continue with the entries still in the log, as a directory of hard links
-/// that the caller owns. Returns `None` if the log has never been purged.
+/// Returns a snapshot that is recent enough for a peer to catch up from the remaining log entries. The snapshot is a
+/// directory of hard links that the caller owns. Returns `None` if the log has never been purged.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -135,8 +135,8 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Verifies the checksums of a received snapshot before openraft gets it, because an error during installation would
-/// stop this node.
+/// Verifies the checksums of a received snapshot before it is passed to openraft, because an error during installation
+/// would stop this node.
 ///
 /// # Errors
 /// Fails with a description of the damage.

@@ -127,7 +127,8 @@ impl AppliedState {
         if replayed.map_err(malformed)? != *stored {
             return Err(ReplayError::BrokenChain(stored.seq));
         }
-        // The record may hold the request's original rows, with more distinct names than the history keeps.
+        // The record may hold the request's original rows, which can contain more distinct names than the usage history
+        // tracks.
         squash(&mut reports, self.ledger.state.settings.squash_threshold);
         self.usage.fold_record(&record, &reports, sums);
         self.usage.read_counters(&record, &self.ledger.state);

@@ -66,7 +66,7 @@ impl StateDigests {
         }
     }
 
-    /// Forgets the nodes that are no longer members.
+    /// Discards the results for nodes that are no longer members.
     pub(crate) fn keep(&self, is_member: impl Fn(u64) -> bool) {
         self.lock().differing.retain(|&node| is_member(node));
     }

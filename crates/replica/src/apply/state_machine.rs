@@ -27,10 +27,10 @@ use crate::read::published_state::StateUpdate;
 use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
 
-/// Number of records after which a long apply publishes its progress, so that responses are not held up.
+/// When applying many entries, the state is published after this many records, so that responses are not delayed.
 const PUBLISH_AFTER_RECORDS: usize = 4_096;
-/// A long apply also publishes its progress after this many bytes. One record may hold thousands of reports, and a
-/// node that is catching up must not keep its leader waiting for all of them.
+/// When applying many entries, the state is also published after this many bytes. One record may hold thousands of
+/// reports, and a node that is catching up must not keep its leader waiting for all of them.
 const PUBLISH_AFTER_BYTES: usize = 512 << 10;
 /// Maximum number of closed days whose end positions are remembered. This exceeds any retention period.
 const MAX_CLOSED_DAYS: usize = 4_000;
@@ -51,7 +51,8 @@ struct Unpublished {
     own_records: Vec<Record>,
     /// The position of an [`Event::StateMarked`] in the entry that is being applied.
     mark_seq: Option<u64>,
-    /// The last marked position and the state after its log entry. All nodes compare their digests of this state.
+    /// The position of the last [`Event::StateMarked`], and the state after the log entry that contains it. All nodes
+    /// compare their digests of this state.
     marked_state: Option<(u64, Arc<State>)>,
     log_bytes: u64,
     /// True if the settings, and therefore possibly the time zone, have changed.
@@ -195,7 +196,7 @@ impl Machine {
         update.publish(Arc::clone(&published));
         self.shared.waiters.answer(own_records, &published);
         if settings_changed {
-            // Propose an empty batch, whose stamp carries the end of the current day in the new time zone.
+            // Propose an empty batch, so that its stamp records the end of the current day in the new time zone.
             self.shared.proposals.tick();
         }
         if let Some((seq, state)) = marked_state {
@@ -211,7 +212,7 @@ impl Machine {
     }
 }
 
-/// The reason why a log entry cannot be applied. This is fatal for the node.
+/// An error while applying a log entry. This is fatal for the node.
 #[derive(Debug, thiserror::Error)]
 enum EntryError {
     #[error("cannot decode the entry: {0}; if other nodes run a newer version, upgrade this node too")]

@@ -32,12 +32,12 @@ pub struct Verified {
     pub records: u64,
     /// Number of expired records that were dropped. The audit chain still holds each dropped day's chain head.
     pub dropped: u64,
-    /// The head of the audit chain at the requested position, and the digest at that position unless the day's records
-    /// were dropped.
+    /// The head of the audit chain at the requested position, and the journal's digest there. The digest is `None` if
+    /// that day's records were dropped.
     pub asked: Option<(Hash, Option<Hash>)>,
 }
 
-/// The reason why a journal failed verification.
+/// An error found while verifying a journal.
 #[derive(Debug, thiserror::Error)]
 pub enum Broken {
     /// The database cannot be read, for example because a running node has locked it.
@@ -79,7 +79,7 @@ pub enum Broken {
 /// Recomputes the hash chains of the journal in `data_dir`. Calls `seen` with the current and final positions.
 ///
 /// # Errors
-/// Fails if the journal cannot be read, or is not valid.
+/// Fails if the journal cannot be read, or is invalid.
 pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
     verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, asked, seen)
 }

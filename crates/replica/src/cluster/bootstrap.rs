@@ -97,7 +97,7 @@ pub(crate) async fn make_only_member(log: &mut LogStore, node: u64, member: &Mem
     log.blocking_append([entry]).await.map_err(failed)
 }
 
-/// Makes this node the cluster's only member and has the first command applied; then removes its file.
+/// Makes this node the cluster's only member, applies the first command, and then removes the command's file.
 pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand) -> Result<(), StartError> {
     if !raft.is_initialized().await.map_err(failed)? {
         let members = BTreeMap::from([(shared.node, shared.member.clone())]);
@@ -126,8 +126,8 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
     if !shared.phase.borrow().runs() {
         return Ok(());
     }
-    // Sync the removal. If a power cut brought the file back, a later version would adopt its own rules without
-    // asking the other members.
+    // Sync the removal. If the file reappeared after a power failure, a later version would adopt its own rules without
+    // consulting the other members.
     let removed = std::fs::remove_file(&file).and_then(|()| durable::sync_dir(&shared.dirs.root));
     removed.map_err(|error| failed(format!("{}: {error}", file.display())))
 }

@@ -10,15 +10,15 @@ use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::zone::zone_or_utc;
 
-/// Maximum time searched for the first moment of a day that has no midnight. This is longer than any gap in any
-/// zone's history (Apia skipped a whole day in 2011).
+/// Maximum number of minutes to search for the start of a day whose midnight was skipped. This is longer than any gap
+/// in any zone's history (Apia skipped a whole day in 2011).
 const MAX_GAP_MINUTES: i64 = 26 * 60;
-/// Maximum number of days by which the current day may be ahead of the date, so that reports until it begins still
-/// count.
+/// Maximum number of days by which the current license day may be ahead of the local date. The limit ensures that
+/// reports sent before that day begins are still counted.
 const MAX_DAYS_AHEAD: u32 = MAX_LATE_DAYS as u32;
 
-/// Returns the calendar at `moment`, given the currently current day. The current day lasts until its own end even if
-/// it has not begun yet, which happens after the zone is changed or cluster time is set back.
+/// Returns the calendar at `moment`, given the current license day. That day lasts until its own end even if it has not
+/// begun yet, which happens after the zone is changed or cluster time is set back.
 #[must_use]
 pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     let today = day_of(zone, moment);
@@ -27,7 +27,7 @@ pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
 }
 
 /// Returns the calendar at `moment` if the state's current day has ended. Since rules version 7, the next day opens
-/// even if a new zone further west still has the old date.
+/// even if a new zone further west is still on the previous date.
 #[must_use]
 pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
     let open = Day(state.calendar.today.0 + u32::from(state.rules.defers_zone_changes()));

@@ -1,6 +1,6 @@
 //! Cluster time, which the leader uses to timestamp batches. It follows the monotonic clock and is slewed toward the
-//! wall clock. It never goes backward, and takes a large step forward only if a majority agrees. Only this file reads
-//! the wall clock.
+//! wall clock. It never goes backward, and only takes a large step forward if a majority of the voters' clocks agree.
+//! Only this file reads the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,19 +15,22 @@ use super::calendar::calendar;
 use super::time::must_be_set;
 use super::zone::zone_or_utc;
 
-/// A larger forward step needs a majority of wall clocks to agree, so that one wrong clock cannot expire licenses.
+/// Maximum forward step that does not require a majority of wall clocks to agree. The limit prevents a single wrong
+/// clock from expiring licenses.
 pub(crate) const FREE_STEP_MS: u64 = 60_000;
 
-/// A larger forward step needs an administrator's approval, because it drops usage records and expires licenses.
+/// Maximum automatic forward step. A larger step requires an administrator's approval, because it drops usage records
+/// and expires licenses.
 pub(crate) const MAX_STEP_MS: u64 = 40 * DAY_MS;
 
-/// Maximum time by which cluster time may be ahead and still slow down for the wall clock. Beyond that, an
-/// administrator has to set it.
+/// Maximum lead over the wall clock that is corrected by slowing cluster time down. If cluster time is further ahead,
+/// an administrator must set it.
 pub(crate) const MAX_WAIT_MS: u64 = DAY_MS;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// Precision of clock comparisons. A wall clock that moves by more than this against the monotonic clock has jumped.
+/// Precision of clock comparisons. If the wall clock shifts by more than this relative to the monotonic clock, it is
+/// considered to have jumped.
 const PRECISION_MS: u64 = 3_000;
 
 /// Returns the wall clock time in milliseconds since the Unix epoch.
@@ -41,11 +44,11 @@ pub(crate) fn wall() -> Moment {
 /// The result of polling the voters' wall clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Clocks {
-    /// A majority agrees, and is this many milliseconds ahead of this node's wall clock.
+    /// A majority of the clocks agree, and are this many milliseconds ahead of this node's wall clock.
     Agree(i64),
-    /// No majority agrees, but a majority has reached the time of this node's wall clock.
+    /// No majority agrees on a time, but a majority of the clocks are not behind this node's wall clock.
     NoEarlier,
-    /// No majority agrees or has reached this node's time.
+    /// No majority agrees on a time, and too few clocks have reached this node's time to form a majority.
     Disagree,
 }
 
@@ -103,14 +106,14 @@ struct ClockState {
     rules: u32,
     /// The result and time of the last poll of the clocks.
     asked: Option<(Clocks, Reading)>,
-    /// The target of a step in progress, until a batch with that time is applied.
+    /// The target time of the step in progress. It is cleared when a batch with that time is applied.
     stepping: Option<Moment>,
     zone: Option<(String, TimeZone)>,
     calendar: Calendar,
 }
 
 impl Clock {
-    /// Creates a clock that has seen no stamp yet.
+    /// Creates a clock that has not seen any stamp yet.
     #[must_use]
     pub(crate) fn new() -> Clock {
         let inner = ClockState {
@@ -222,7 +225,7 @@ impl Clock {
         Some(self.lock().lag_ms(Reading::now())).filter(|lag| *lag > FREE_STEP_MS).unwrap_or(0)
     }
 
-    /// Returns true if `moment` has passed once the pending step is taken. Takes no lock for a future moment.
+    /// Returns true if `moment` will have passed once the pending step is taken. Takes no lock for a future moment.
     pub(crate) fn has_passed(&self, moment: Moment) -> bool {
         (moment <= wall() || self.is_slow.load(Ordering::Relaxed))
             && moment <= self.now().plus_ms(self.pending_step_ms())
@@ -296,7 +299,7 @@ impl ClockState {
             return TimeStatus::InSync;
         }
         let Some(clocks) = self.clocks(now) else { return TimeStatus::Unpolled };
-        // A follower only waits for a step that is large enough for the leader to see it too.
+        // A follower only waits for a step if it is so large that the leader must detect it too.
         let step = if leads {
             self.step_ms(now)
         } else {

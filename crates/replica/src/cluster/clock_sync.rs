@@ -1,5 +1,5 @@
 //! Synchronizes cluster time with the voters' wall clocks before requests depend on it. Every node polls the clocks
-//! itself, because its leader may run an earlier release that serves requests before it steps the time.
+//! itself, because its leader may run an earlier release that serves requests before it corrects cluster time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(20);
 /// Timeout for a peer's response.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Time that a node with a leader waits for missing clocks that could still complete a majority.
+/// Time that a node with a known leader waits for outstanding responses that could still complete a majority.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between repeated warnings that cluster time is wrong.
 const WARN_AGAIN: Duration = Duration::from_secs(3_600);
@@ -42,7 +42,8 @@ pub(crate) fn allows_reads(shared: &Shared) -> bool {
     matches!(status(shared), TimeStatus::InSync | TimeStatus::MustBeSet)
 }
 
-/// Returns true if the encoded intent must be rejected until time is set, because it would count on the wrong day.
+/// Returns true if the encoded intent must be rejected until cluster time is set, because it would be counted toward
+/// the wrong day.
 pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
     Intent::decode(intent).is_ok_and(|intent| counts_on_a_day(&intent, &intent.command))
 }
@@ -66,7 +67,7 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
         | Command::MoveSlaves(_)
         | Command::Source(_)
         | Command::DeletePool { .. } => true,
-        // A new cluster grants its built-in licenses before it serves.
+        // A new cluster grants its built-in licenses before it serves requests.
         Command::GrantBuiltin { .. } => intent.actor != system(),
         Command::InitCluster(_)
         | Command::RestoreCluster(_)
@@ -130,7 +131,8 @@ fn is_due(last: &mut Option<Instant>, interval: Duration) -> bool {
     is_due
 }
 
-/// Polls the voters' clocks until a majority agrees. The flag is true if further responses cannot change the result.
+/// Polls the voters' clocks until a majority agrees. The returned flag is true if further responses cannot change the
+/// result.
 async fn ask(shared: &Shared) -> (Clocks, bool) {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
     let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node)).collect();

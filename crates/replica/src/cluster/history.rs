@@ -49,8 +49,9 @@ fn history(
 ) -> History {
     let published = shared.published.newest();
     let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
-    // After a crash, a node may have applied less than before. But a final configuration with several voters follows a
-    // committed joint one, so it is evidence even while it is only in the log.
+    // After a crash, a node's applied position may be lower than before. However, a final configuration with several
+    // voters always follows a committed joint configuration, so it counts as evidence even if it has not been applied
+    // yet.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
         bootstrap,
@@ -62,8 +63,8 @@ fn history(
     }
 }
 
-/// Stops this node permanently when a peer's history proves that it has lost data. If it is the only voter, it would
-/// otherwise go on acknowledging writes that the real cluster never sees.
+/// Stops this node permanently when a peer's history proves that this node has lost data. If this node is the only
+/// voter, it would otherwise go on acknowledging writes that the real cluster never sees.
 pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     let mut evidence = shared.peers.history().evidence();
     evidence.mark_changed();

@@ -13,7 +13,7 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use crate::node::shared::{Raft, Shared};
 
-/// Time that a change may remain half done before the leader completes it.
+/// Time that a membership change may remain unfinished before the leader completes it.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches for interrupted changes until the task is aborted.

@@ -188,8 +188,8 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
     record_removal(shared, node).await
 }
 
-/// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part.
-/// Only a freshly synced log entry proves that. Returns the nodes that synced it.
+/// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part. The
+/// only reliable test is to write a log entry. Returns the nodes that synced that entry.
 async fn check_harmless(
     raft: &Raft,
     needed: Option<u64>,
@@ -293,7 +293,7 @@ async fn hand_over(shared: &Shared, raft: &Raft, node: u64) -> Result<(), Unavai
     }
 }
 
-/// Changes a member's addresses. Its peers use the new one for their next connection.
+/// Changes a member's addresses. Its peers use the new peer address for their next connection.
 async fn update(
     shared: &Arc<Shared>,
     raft: &Raft,
@@ -336,8 +336,8 @@ fn address_of(member: &Member) -> NodeAddress {
     }
 }
 
-/// Forwards a join request to the leader, which the ticket may not list. Leaders running 0.2 or earlier do not accept
-/// forwarded joins, so the joining node must contact them directly.
+/// Forwards a join request to the leader, which might not be listed in the ticket. Leaders running 0.2 or earlier do
+/// not accept forwarded joins, so the joining node must contact them directly.
 pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member: Member) -> PeerReply {
     let leader = shared.leadership.borrow().leader;
     let Some(other) = leader.filter(|&leader| leader != shared.node) else {
@@ -354,7 +354,8 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
         return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
     };
-    // A node only repeats its join if it has never run. A voter that joins again has lost its disk and its votes.
+    // A node only repeats its join request if it has never run. A voter that joins again has lost its disk and its
+    // votes.
     if member_roles(raft).voters.contains(&node) {
         return PeerReply::Refused(format!("node {node} is already a voter, and node ids are never reused"));
     }
@@ -365,7 +366,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
-        // The rules accept a repeated join only for a short time, and a reboot can take longer.
+        // The rules accept a repeated join request only for a short time, and a reboot can take longer.
         Ok(Outcome::Refused(Refusal::NoSuchTicket { .. })) if was_interrupted(shared, raft, &join) => {
             if !member_roles(raft).learners.contains(&node) && !all_voters_know_the_members(raft) {
                 return PeerReply::Busy;
@@ -393,8 +394,8 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     }
 }
 
-/// Returns true if a node is repeating an accepted join and has neither voted nor stored anything for this leader.
-/// Such a node has acknowledged nothing that an empty disk could lose.
+/// Returns true if a node is repeating an accepted join and has neither voted nor stored anything for this leader. Such
+/// a node has not acknowledged anything, so it can safely rejoin with an empty disk.
 fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
     let published = shared.published.newest();
     let nodes = &published.state.nodes;
@@ -404,8 +405,8 @@ fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
         && shared.peers.acknowledged(join.node).is_none()
 }
 
-/// Returns true if every voter has stored the newest membership. A joined node that is missing from it could be a voter
-/// whose removal was interrupted, and a voter with an older membership would still count its vote.
+/// Returns true if every voter has stored the newest membership. A joined node that is missing from that membership
+/// could be a voter whose removal was interrupted, and a voter with an older membership would still count its vote.
 fn all_voters_know_the_members(raft: &Raft) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

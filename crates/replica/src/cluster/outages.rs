@@ -19,7 +19,7 @@ struct Watch {
     last_commit: Instant,
     /// The time at which the latest outage was detected, until it is known to be in the log.
     unrecorded: Option<Instant>,
-    /// The time since which a majority has confirmed another node as the leader.
+    /// The time since which another node has been the leader, as confirmed by a majority.
     follows_since: Option<Instant>,
 }
 

@@ -34,7 +34,8 @@ pub(crate) struct LastStatus {
 pub(crate) struct PeerStatuses {
     /// The time of the first status request to each peer.
     first_asked: Mutex<BTreeMap<u64, Instant>>,
-    /// The time of each peer's last status request, which proves that it can connect to this node.
+    /// The time at which each peer last requested this node's status, which proves that the peer can connect to this
+    /// node.
     asked_by: Mutex<BTreeMap<u64, Instant>>,
     by_node: Mutex<BTreeMap<u64, LastStatus>>,
     /// The disk usage that this node reports to its peers.
@@ -81,12 +82,12 @@ impl PeerStatuses {
         *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that a node has reached this one.
+    /// Records that the given node has contacted this one.
     pub(crate) fn reached_by(&self, node: u64) {
         self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
     }
 
-    /// Returns true if a node has reached this one `within` this time.
+    /// Returns true if the given node has contacted this one within the given time.
     #[must_use]
     pub(crate) fn is_reached_by(&self, node: u64, within: Duration) -> bool {
         let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);

@@ -18,7 +18,7 @@ impl Replica {
         self.clock().map_or(0, Clock::pending_step_ms)
     }
 
-    /// Returns true if a moment has passed by the nodes' clocks, even if cluster time has not stepped there yet.
+    /// Returns true if a moment has passed according to the nodes' clocks, even if cluster time has not caught up yet.
     #[must_use]
     pub fn has_passed(&self, moment: Moment) -> bool {
         self.clock().is_some_and(|clock| clock.has_passed(moment))
@@ -62,7 +62,7 @@ pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
     if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules.can_set_time() } else { far > MAX_WAIT_MS }
 }
 
-/// Returns the time by the wall clocks of a majority, and the license days around it.
+/// Returns the time according to a majority of the wall clocks, and the calendar for that time.
 ///
 /// # Errors
 /// Fails if no majority agrees.

@@ -22,7 +22,8 @@ const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The measured time to save a vote is capped at this value, for the same reason.
 const MAX_VOTE_SYNC: Duration = Duration::from_secs(2);
 
-/// Election timers. After losing its leader, a cluster has none for `election_max_ms` plus a random election timeout.
+/// Election timers. After a leader fails, the cluster is leaderless for `election_max_ms` plus a random election
+/// timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// The interval of the leader's heartbeats, in milliseconds.
@@ -78,8 +79,8 @@ impl Timing {
         Duration::from_millis(2 * self.election_max_ms)
     }
 
-    /// Returns how long a follower stays loyal to a silent leader. This does not depend on distance, which delays
-    /// heartbeats but does not widen the gaps between them.
+    /// Returns how long a follower waits for a silent leader before it will vote for another node. This does not depend
+    /// on distance, which delays heartbeats but does not widen the gaps between them.
     pub(crate) const fn lease(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
     }
@@ -98,7 +99,7 @@ impl Timing {
     }
 
     /// Returns the time without a majority after which a leader pauses its heartbeats. This is also the length of the
-    /// pause, which must give the nodes that still hear it time to elect another leader.
+    /// pause, which must give the nodes that still receive its heartbeats time to elect another leader.
     pub(crate) fn quorum_loss(&self, delays: Delays) -> Duration {
         MIN_QUORUM_LOSS.max(3 * self.lease()) + delays.election()
     }

@@ -13,9 +13,9 @@ use super::authority::{ClusterCa, verify_by_authority};
 use super::files::{read, replace};
 use super::{IdentityError, Secret};
 
-/// The format that is written and read.
+/// The version of the request file's format.
 const REQUEST_FORMAT: u32 = 1;
-/// The format of the bytes that are signed.
+/// The format version of the signed bytes.
 const SIGNED_FORMAT: u8 = 1;
 /// Prefix of the signed bytes, so that nothing else that the CA signs can be mistaken for a request.
 const PURPOSE: &str = "quartermaster: reset an administrator";
@@ -41,7 +41,7 @@ impl AdminReset {
     /// The name of the file in a node's data directory.
     pub const FILE: &str = "reset-admin.toml";
 
-    /// Makes and signs a request.
+    /// Creates and signs a request.
     ///
     /// # Errors
     /// Fails if the authority's key cannot sign.
@@ -67,7 +67,7 @@ impl AdminReset {
         Ok(sha256(&[self.id.as_bytes()]))
     }
 
-    /// Writes the request to a file that only its owner can read. Replaces an earlier one.
+    /// Writes the request to a file that only its owner can read. Overwrites any existing file.
     ///
     /// # Errors
     /// Fails if it cannot be written.
@@ -81,7 +81,7 @@ impl AdminReset {
     /// # Errors
     /// Fails if the file cannot be read or is not a valid request.
     pub fn read(path: &Path) -> Result<AdminReset, IdentityError> {
-        // The parser's message may quote a line, and with it the hash.
+        // Omit the parser's message, because it may quote the line that contains the password hash.
         let request: AdminReset = toml::from_str(&read(path)?)
             .map_err(|_quotes| IdentityError::unusable("request", "the file is damaged or is not a reset request"))?;
         if request.format != REQUEST_FORMAT {

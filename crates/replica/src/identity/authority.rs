@@ -16,7 +16,8 @@ use super::files::{make_private_dir, read, read_pem, remove, replace, write_new}
 use super::tls::certificates;
 use super::{IdentityError, Secret};
 
-/// Validity of the CA in days. It is long because a cluster outlives anyone's memory of how it was set up.
+/// Validity of the CA in days. It is long because a cluster may keep running long after anyone remembers how it was set
+/// up.
 const AUTHORITY_DAYS: i64 = 20 * 365;
 /// Validity of a certificate in days: the longest that all common clients accept for a server certificate.
 const CERTIFICATE_DAYS: i64 = 825;
@@ -42,7 +43,7 @@ pub struct CertifiedKey {
 /// The authority, with its key.
 pub struct ClusterCa {
     cluster: String,
-    /// The clusters that were restored.
+    /// The ids of the clusters that were restored with this CA.
     restored: Vec<String>,
     certificate: String,
     issuer: Issuer<'static, KeyPair>,
@@ -52,7 +53,7 @@ impl ClusterCa {
     /// Creates a new CA for the given cluster.
     ///
     /// # Errors
-    /// Fails if no key can be made.
+    /// Fails if key generation fails.
     pub fn create(cluster: &str) -> Result<Self, IdentityError> {
         let key = new_key()?;
         let mut params = params(format!("{AUTHORITY_NAME}{cluster}"), AUTHORITY_DAYS);
@@ -64,10 +65,10 @@ impl ClusterCa {
         Ok(Self { cluster, restored: Vec::new(), certificate, issuer })
     }
 
-    /// Writes the authority into the operator's directory, which is made if it is missing.
+    /// Writes the CA to the operator's directory, creating the directory if necessary.
     ///
     /// # Errors
-    /// Fails if there is one already, or the files cannot be written.
+    /// Fails if the directory already contains a CA, or the files cannot be written.
     pub fn write(&self, operator_dir: &Path) -> Result<(), IdentityError> {
         make_private_dir(operator_dir)?;
         write_new(&operator_dir.join(CA_KEY_FILE), &self.issuer.key().serialize_pem())?;
@@ -75,13 +76,13 @@ impl ClusterCa {
         write_new(&operator_dir.join(CA_FILE), &self.certificate)
     }
 
-    /// Returns true if the operator's directory has an authority, or a part of one.
+    /// Returns true if the operator's directory contains any of a CA's files.
     #[must_use]
     pub fn is_in(operator_dir: &Path) -> bool {
         [CA_KEY_FILE, CA_FILE].iter().any(|file| operator_dir.join(file).exists())
     }
 
-    /// Identifies the key without revealing it.
+    /// Returns a hash that identifies the key without revealing it.
     #[must_use]
     pub fn key_hash(&self) -> String {
         hash_of(self.issuer.key().serialize_pem().as_bytes())
@@ -97,7 +98,7 @@ impl ClusterCa {
         let Ok(bytes) = quartermaster_types::text::read_bytes(&key, quartermaster_types::text::MAX_FILE_BYTES) else {
             return Ok(());
         };
-        // The key is written first. A power cut may leave its file without its content.
+        // The key is written first, so a power failure may leave an empty key file.
         let is_blank = !certificate.exists() && bytes.iter().all(|byte| *byte == 0);
         if is_blank || hash_of(&bytes) == key_hash {
             remove(&certificate)?;
@@ -113,7 +114,7 @@ impl ClusterCa {
         replace(&operator_dir.join(CLUSTERS_FILE), &format!("{}\n", self.restored.join("\n")))
     }
 
-    /// Notes in the operator's directory that this authority is also that of a restored cluster.
+    /// Records in the operator's directory that a restored cluster also uses this CA.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
@@ -147,7 +148,7 @@ impl ClusterCa {
     /// [`ClusterCa::forget_old`].
     ///
     /// # Errors
-    /// Fails if no key can be made.
+    /// Fails if key generation fails.
     pub fn successor(&self) -> Result<Self, IdentityError> {
         let new = ClusterCa::create(&self.cluster)?;
         let certificate = format!("{}{}", new.certificate, self.certificate);
@@ -173,7 +174,7 @@ impl ClusterCa {
         &self.cluster
     }
 
-    /// Returns true if this is the authority of the cluster with this id.
+    /// Returns true if this CA belongs to the cluster with the given id.
     #[must_use]
     pub fn is_of(&self, cluster: &str) -> bool {
         self.cluster == cluster || self.restored.iter().any(|restored| restored == cluster)
@@ -197,7 +198,7 @@ impl ClusterCa {
     /// anything else.
     ///
     /// # Errors
-    /// Fails if no key can be made.
+    /// Fails if key generation fails.
     pub fn issue_node(&self, node: u64) -> Result<CertifiedKey, IdentityError> {
         let name = PeerName { cluster: self.cluster.clone(), node }.dns();
         self.issue(
@@ -207,11 +208,11 @@ impl ClusterCa {
         )
     }
 
-    /// Returns a certificate for `node`'s API, which clients reach under `hosts` (DNS names or IP addresses). Peers do
-    /// not accept it.
+    /// Returns a certificate for `node`'s API, which clients reach at `hosts` (DNS names or IP addresses). Peers do not
+    /// accept it.
     ///
     /// # Errors
-    /// Fails if `hosts` is empty, or one of them is not a host or looks like a node's name.
+    /// Fails if `hosts` is empty, or one of them is not a valid host or looks like a node's name.
     pub fn issue_api(&self, node: u64, hosts: &[String]) -> Result<CertifiedKey, IdentityError> {
         if hosts.is_empty() {
             return Err(IdentityError::unusable("API certificate", "at least one host is required"));

@@ -16,7 +16,7 @@ use super::tls::certificates;
 /// The last label of every node's name. It is not a public domain; only nodes get names under it.
 pub(super) const SUFFIX: &str = "quartermaster";
 
-/// A node, as its certificate names it.
+/// The identity of a node, as stated in its certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerName {
     /// The cluster's id.
@@ -26,7 +26,7 @@ pub struct PeerName {
 }
 
 impl PeerName {
-    /// Returns the DNS name that stands for the node: `node-7.<cluster id>.quartermaster`.
+    /// Returns the DNS name that identifies the node: `node-7.<cluster id>.quartermaster`.
     #[must_use]
     pub fn dns(&self) -> String {
         format!("node-{}.{}.{SUFFIX}", self.node, self.cluster)
@@ -47,7 +47,7 @@ fn parse(der: &[u8]) -> Result<X509Certificate<'_>, IdentityError> {
     Ok(certificate)
 }
 
-/// The node that a certificate (DER) names. TLS has to check that the cluster's authority signed it.
+/// Returns the node named in a DER certificate. This does not verify the signature, which is left to TLS.
 ///
 /// # Errors
 /// Fails if it is not a certificate, or does not name exactly one node.
@@ -69,7 +69,7 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
     }
 }
 
-/// Returns the public key of a certificate (DER): for ECDSA an uncompressed point.
+/// Returns the public key of a DER certificate. For ECDSA, this is an uncompressed point.
 pub(super) fn public_key(der: &[u8]) -> Result<Vec<u8>, IdentityError> {
     Ok(parse(der)?.public_key().subject_public_key.data.to_vec())
 }
@@ -88,7 +88,8 @@ pub fn site(pem: &str) -> Result<[u8; 32], IdentityError> {
     Ok(std::array::from_fn(|at| hash.as_ref()[at]))
 }
 
-/// Returns which of the `authorities` issued a certificate, all as PEM. They share a name, so the signature decides.
+/// Returns the CA in `authorities` that issued a certificate. All are PEM-encoded. The CAs share a name, so the issuer
+/// is identified by the signature.
 pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
     let der = first_certificate(certificate).ok()?;
     let issued = parse(&der).ok()?;
@@ -104,7 +105,7 @@ pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
 /// Returns the host names and addresses of the first certificate in `pem`.
 ///
 /// # Errors
-/// Fails if there is none.
+/// Fails if `pem` contains no certificate.
 pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
     let der = first_certificate(pem)?;
     let certificate = parse(&der)?;
@@ -121,8 +122,8 @@ pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
     Ok(names.into_iter().flat_map(|names| &names.value.general_names).filter_map(host).collect())
 }
 
-/// Returns true if the authority in `new` is not the successor of the one in use, but an older one. Both are
-/// certificates as PEM, the newest authority first.
+/// Returns true if the CA in `new` is older than the one in use, rather than its successor. Both arguments are PEM
+/// certificate lists, with the newest CA first.
 ///
 /// # Errors
 /// Fails if one of them has no certificate.
@@ -139,13 +140,13 @@ pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError
 /// Returns the expiry of the first certificate in `pem`, in Unix seconds.
 ///
 /// # Errors
-/// Fails if there is none.
+/// Fails if `pem` contains no certificate.
 pub fn expires(pem: &str) -> Result<i64, IdentityError> {
     let der = first_certificate(pem)?;
     Ok(parse(&der)?.validity().not_after.timestamp())
 }
 
-/// Checks that the first certificate in `pem` is valid at a time, in seconds since the Unix epoch.
+/// Checks that the first certificate in `pem` is valid at the given time, in seconds since the Unix epoch.
 ///
 /// # Errors
 /// Fails if the certificate has expired or is not valid yet.
@@ -164,7 +165,7 @@ pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
 /// Returns the days until the first certificate in `pem` expires; negative if it has expired.
 ///
 /// # Errors
-/// Fails if there is none.
+/// Fails if `pem` contains no certificate.
 pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
     Ok((expires(pem)? - crate::identity::wall_clock().timestamp()).div_euclid(24 * 3_600))
 }

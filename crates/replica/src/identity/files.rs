@@ -11,10 +11,10 @@ use crate::store::durable::{self, PRIVATE};
 /// Only the owner can list or change the directory.
 const PRIVATE_DIR: u32 = 0o700;
 
-/// The maximum size of a key, a certificate, a ticket or a prepared file. These have a few kilobytes.
+/// The maximum size of a key, a certificate, a ticket or a prepared file. These are normally a few kilobytes.
 const MAX_FILE_BYTES: usize = 1 << 20;
 
-/// The cluster's authority, without its key.
+/// The certificate of the cluster's CA. The CA's key is not stored on a node.
 const CA_FILE: &str = "ca.pem";
 const NODE_FILE: &str = "node.pem";
 const NODE_KEY_FILE: &str = "node-key.pem";
@@ -26,14 +26,14 @@ const API_KEY_FILE: &str = "api-key.pem";
 pub struct NodeIdentity {
     /// The certificates of the trusted CAs, as PEM.
     pub ca: String,
-    /// The certificate and key that the node uses towards its peers.
+    /// The certificate and key that the node uses for connections with its peers.
     pub node: CertifiedKey,
     /// The certificate and key of the node's API.
     pub api: CertifiedKey,
 }
 
 impl NodeIdentity {
-    /// Writes the files into `dir`, which is made if it is missing. Each file replaces an older one atomically.
+    /// Writes the files to `dir`, creating it if necessary. Existing files are replaced atomically.
     ///
     /// # Errors
     /// Fails if they cannot be written.
@@ -67,10 +67,10 @@ impl NodeIdentity {
         })
     }
 
-    /// Returns the cluster and the id that the node's certificate names.
+    /// Returns the cluster id and node id from the node's certificate.
     ///
     /// # Errors
-    /// Fails if it names none.
+    /// Fails if the certificate does not name a node.
     pub fn name(&self) -> Result<PeerName, IdentityError> {
         peer_name(&first_certificate(&self.node.certificate)?)
     }
@@ -89,7 +89,8 @@ pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
     quartermaster_types::text::read_at_most(path, MAX_FILE_BYTES).map_err(file_error("read", path))
 }
 
-/// Reads a certificate or a key. Parsers of PEM would report an empty file without its name.
+/// Reads a certificate or a key. An empty file is rejected here, because the PEM parser's error would not name the
+/// file.
 pub(super) fn read_pem(path: &Path) -> Result<String, IdentityError> {
     let text = read(path)?;
     if text.contains("-----BEGIN ") {
@@ -109,7 +110,7 @@ pub(super) fn replace(path: &Path, text: &str) -> Result<(), IdentityError> {
     durable::replace(path, text.as_bytes(), PRIVATE).map_err(file_error("write", path))
 }
 
-/// Removes a file durably, if it is there.
+/// Removes a file durably, if it exists.
 pub(super) fn remove(path: &Path) -> Result<(), IdentityError> {
     if path.exists() {
         std::fs::remove_file(path).map_err(file_error("remove", path))?;

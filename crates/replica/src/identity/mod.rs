@@ -44,7 +44,7 @@ pub enum IdentityError {
     Unusable {
         /// The affected key or certificate.
         what: &'static str,
-        /// The reason why it is unusable.
+        /// A description of the problem.
         reason: String,
     },
     /// The node's certificate is not valid yet.
@@ -59,7 +59,7 @@ pub enum IdentityError {
              cert`; see docs/operations.md#certificates"
     )]
     CannotSign(Box<IdentityError>),
-    /// A name that a certificate cannot carry.
+    /// A host name that cannot be used in a certificate.
     #[error("invalid certificate host `{0}`: expected a DNS name or an IP address")]
     Host(String),
     /// A file that is not a valid ticket.
@@ -98,7 +98,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// This machine's time, for the dates of certificates and of what is signed with them.
+/// Returns this machine's time, which is used to date certificates and signed statements.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "TLS judges certificates by the machine's clock, not by cluster time")]
 pub fn wall_clock() -> chrono::DateTime<chrono::Utc> {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::files::{read, replace};
 use super::{CertifiedKey, IdentityError, NodeIdentity, Secret, Ticket, TicketMember};
 
-/// The format that is written and read.
+/// The version of the prepared file's format.
 const FORMAT: u32 = 1;
 
 /// The contents of the file that `cluster prepare` writes for one node.
@@ -46,12 +46,12 @@ struct PreparedFile {
     api_certificate: String,
     api_key: Secret,
     members: Vec<TicketMember>,
-    /// Released prepared files use this key for the bootstrap settings.
+    /// The bootstrap settings. The field keeps this name for compatibility with files from earlier releases.
     founding: Option<Bootstrap>,
 }
 
 impl Prepared {
-    /// Writes the file, which only its owner can read, or replaces it.
+    /// Creates or replaces the file. Only its owner can read it.
     ///
     /// # Errors
     /// Fails if it cannot be written.
@@ -78,7 +78,7 @@ impl Prepared {
     /// Fails if the file cannot be read or is not a prepared file.
     pub fn read(path: &Path) -> Result<Prepared, IdentityError> {
         let bad = |why: &str| IdentityError::unusable("prepared file", format!("{} {why}", path.display()));
-        // The parser's message may quote a private key.
+        // Omit the parser's message, because it may quote a private key.
         let file: PreparedFile =
             toml::from_str(&read(path)?).map_err(|_quotes| bad("was not written by `cluster prepare`"))?;
         let identity = NodeIdentity {

@@ -31,10 +31,10 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// Returns the signer of a node. It uses the key of the certificate that the node shows to its peers.
+    /// Returns the signer of a node. It uses the key of the certificate that the node presents to its peers.
     ///
     /// # Errors
-    /// Fails if the key is not the ECDSA P-256 key that identities are made with.
+    /// Fails if the key is not an ECDSA P-256 key, the type that all node identities use.
     pub fn new(identity: &NodeIdentity) -> Result<Signer, IdentityError> {
         let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
         let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes())
@@ -53,14 +53,14 @@ impl Signer {
         Ok(signature.map_err(|error| IdentityError::unusable("node's key", error))?.as_ref().to_vec())
     }
 
-    /// Returns the certificate that goes with its signatures, as PEM.
+    /// Returns the PEM certificate that verifies this signer's signatures.
     #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
 
-    /// Returns the certificate of the CA that issued its own, as PEM. The node may trust other CAs, too, whoever made
-    /// them.
+    /// Returns the PEM certificate of the CA that issued this signer's certificate. The node may also trust other CAs,
+    /// including unrelated ones.
     #[must_use]
     pub fn authority(&self) -> Option<&str> {
         self.authority.as_deref()
@@ -83,16 +83,16 @@ impl CurrentSigner {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
     }
 
-    /// Returns the site that vendors bind licenses to.
+    /// Returns the site id that vendors bind licenses to.
     #[must_use]
     pub fn site(&self) -> Option<[u8; 32]> {
         site(self.0.lock().unwrap_or_else(PoisonError::into_inner).authority()?).ok()
     }
 
-    /// Returns the signer for statements of a time, in seconds since the Unix epoch.
+    /// Returns the signer for statements dated at the given time, in seconds since the Unix epoch.
     ///
     /// # Errors
-    /// Fails if its certificate is not valid then: the statements would never verify.
+    /// Fails if the signer's certificate is not valid at that time, because the statements would never verify.
     pub fn at(&self, seconds: u64) -> Result<Arc<Signer>, IdentityError> {
         let signer = Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
         check_dates(signer.certificate(), seconds).map_err(|why| IdentityError::CannotSign(Box::new(why)))?;
@@ -101,10 +101,11 @@ impl CurrentSigner {
 }
 
 /// Checks that a node of the authority's cluster signed `statement`, with a certificate that was valid at the time `at`
-/// (seconds since the Unix epoch). Returns which node it was.
+/// (seconds since the Unix epoch). Returns the node that signed it.
 ///
 /// # Errors
-/// Fails if the authority did not issue the certificate, it was not valid then, or its key did not sign `statement`.
+/// Fails if the authority did not issue the certificate, the certificate was not valid at that time, or its key did not
+/// sign `statement`.
 pub fn verify_statement(
     authority: &str,
     certificate: &str,
@@ -127,10 +128,10 @@ pub fn verify_statement(
     verify_signature(certificate, statement, signature).map(|()| name)
 }
 
-/// Checks that the key of a certificate signed `statement`, whoever issued that certificate.
+/// Checks that the key of a certificate signed `statement`, regardless of who issued that certificate.
 ///
 /// # Errors
-/// Fails if it did not.
+/// Fails if the signature is invalid.
 pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
         .verify(statement, signature)

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::files::{read, write_new};
 use super::{CertifiedKey, IdentityError, NodeIdentity, Secret};
 
-/// The ticket format that is written and read.
+/// The version of the ticket format.
 const TICKET_FORMAT: u32 = 1;
 
-/// A one-time permission to join, with the certificates that go with it.
+/// A single-use permission to join a cluster, together with the new node's certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ticket {
     /// The cluster's id.

@@ -56,7 +56,7 @@ impl Cache {
         self.shrink(bytes);
     }
 
-    /// Records that the database holds all entries before `end`.
+    /// Records that all entries before `end` have been written to the database.
     pub(super) fn set_written(&mut self, end: u64) {
         self.first_unwritten = end;
         self.shrink(usize::MAX);
@@ -84,7 +84,7 @@ impl Cache {
     }
 
     /// Allows entries up to `index` to be evicted. Eviction happens gradually as new entries arrive, because freeing
-    /// 100 MB at once is slow and new entries would then need fresh memory.
+    /// 100 MB at once is slow and new entries could not reuse that memory.
     pub(super) fn purge(&mut self, index: u64) {
         self.first_unpurged = index + 1;
         if self.last().is_none_or(|last| last.index <= index) {

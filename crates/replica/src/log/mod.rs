@@ -58,7 +58,7 @@ pub struct VoteSync {
 pub struct LogOptions {
     /// Cache limit in bytes. Entries that are only in the WAL stay in memory even if they exceed it.
     pub cache_bytes: usize,
-    /// True to use the WAL format with a random mark, which version 0.1 cannot read.
+    /// True to use the WAL format with a random record marker, which version 0.1 cannot read.
     pub is_wal_marked: bool,
     /// Called with the duration of each sync, for the metrics.
     pub on_sync: Option<SyncObserver>,
@@ -169,9 +169,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
         let before = self.shared.view_mut().vote.replace(*vote);
-        // Marking an existing vote as committed need not be durable: it makes no new promise, and the leader announces
-        // its election again after a restart. Skipping the write saves each node two syncs before the new leader's
-        // first entry.
+        // Marking an existing vote as committed need not be durable: it does not change which node this one voted for,
+        // and the leader announces its election again after a restart. Skipping the write saves each node two syncs
+        // before the new leader's first entry.
         if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
             return Ok(());
         }
@@ -285,7 +285,7 @@ impl LogHandle {
         self.shared.view().vote_sync
     }
 
-    /// Returns the last entry, durable or not.
+    /// Returns the id of the last entry, whether or not it is durable.
     #[must_use]
     pub fn last(&self) -> Option<LogId> {
         self.shared.view().last

@@ -136,7 +136,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 /// An iterator over entries, which are read in chunks. It ends after the first error.
 struct Walk {
     reader: LogReader,
-    /// If set, iteration stops once the vote is no longer for this leader, because the log may then change.
+    /// If set, iteration stops once this node's vote changes to another leader, because the log may then change.
     leader: Option<LeaderId>,
     /// True once an entry has been returned. From then on, a missing entry is an error.
     begun: bool,

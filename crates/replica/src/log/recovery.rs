@@ -28,7 +28,7 @@ pub(crate) struct WalRecord {
     #[serde(with = "encoding")]
     pub(super) vote: Option<Vote>,
     /// The entries that were appended since the previous record. If `last` is neither among them nor in an earlier
-    /// record, the database holds it and all entries before it.
+    /// record, the database holds `last` and all entries before it.
     pub(super) entries: Vec<WalEntry>,
 }
 

@@ -10,9 +10,9 @@ use super::{Entry, LogId, LogStats, SyncTimes, Vote, VoteSync};
 use crate::store::{LogBatch, LogDb, StoreError};
 use crate::types::encoding;
 
-/// Format of an entry in the database.
+/// Format version of an entry in the database.
 pub(super) const ENTRY_FORMAT: u8 = 1;
-/// Format of the named values, and of WAL records.
+/// Format version of the named values and of WAL records.
 pub(super) const VALUE_FORMAT: u8 = 1;
 /// Key of the vote.
 pub(super) const VOTE: &str = "vote";
@@ -31,7 +31,7 @@ pub(crate) struct View {
     pub(super) vote_sync: Option<VoteSync>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
-    /// Index of the first entry: the one after the purged ones, or the first one that was ever appended.
+    /// Index of the first entry that has not been purged.
     pub(super) first: u64,
     /// The last entry, or the last purged entry if the log is empty.
     pub(super) last: Option<LogId>,

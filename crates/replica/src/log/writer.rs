@@ -299,7 +299,7 @@ impl Worker {
         Ok(true)
     }
 
-    /// Flushes the database; `flush` decides whether to wait for it.
+    /// Flushes the database by calling `flush`, which may or may not wait for completion.
     fn flush(&self, flush: impl FnOnce(&LogDb) -> Result<(), StoreError>) -> Result<(), StoreError> {
         flush(&self.shared.db).map_err(|error| self.shared.fail(&error))?;
         self.shared.stats.log_syncs.fetch_add(1, Relaxed);

@@ -11,10 +11,10 @@ pub struct Exposition {
 }
 
 impl Exposition {
-    /// Adds a gauge or counter with all its series. Label values are in the table's order.
+    /// Adds a gauge or counter with all its series. Label values must be in the order given in the metric's definition.
     ///
     /// # Panics
-    /// Panics if the table has no scraped metric of this name.
+    /// Panics if no scraped metric with this name is defined.
     pub fn gauge<L: AsRef<str>>(&mut self, name: &str, series: impl IntoIterator<Item = (Vec<L>, f64)>) {
         let metric = ALL
             .iter()

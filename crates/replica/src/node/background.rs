@@ -28,14 +28,14 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay after a failed confirmation. It is short, because requests may be rejected until a confirmation succeeds.
 const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(10);
-/// A peer that has not polled this node's status for this long cannot connect to it. Peers poll at least every 2
-/// seconds.
+/// If a peer has not polled this node's status for this long, it is assumed to be unable to connect. Peers poll at
+/// least every 2 seconds.
 const UNREACHED_AFTER: Duration = Duration::from_millis(2_250);
 /// Interval at which the leader checks that a majority can connect to it.
 const REACH_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between checks that openraft is still running. If it has stopped, requests hang until the next check.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum time between two checks for due work. An earlier deadline is met to the millisecond.
+/// Maximum time between two checks for due work. If a deadline comes sooner, the task wakes up exactly then.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time to wait for a proposed tick to be applied before proposing another.
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
@@ -111,7 +111,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
             shared.waiters.clear();
             return;
         }
-        // Polled, because openraft's metrics change several times with every batch.
+        // Poll instead of subscribing, because openraft's metrics change several times with every batch.
         if let Ok(Err(_gone)) = timeout(FAILURE_CHECK_INTERVAL, phase.changed()).await {
             return;
         }
@@ -227,8 +227,8 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
         since = Instant::now();
         let members = Arc::clone(&shared.published.newest().membership);
         let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
-        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Otherwise
-        // rotate.
+        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Among equal
+        // candidates, take turns.
         let successor = live.min_by_key(|&node| {
             let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
             (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER), node < shared.node)
@@ -247,8 +247,8 @@ fn is_reached_by_majority(shared: &Shared) -> bool {
     voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
 }
 
-/// Takes a snapshot and purges the log whenever it holds twice the bytes or entries to keep. The newest entries are
-/// kept for lagging followers.
+/// Takes a snapshot and purges the log whenever it holds twice as many bytes or entries as should be kept. The newest
+/// entries are kept for lagging followers.
 pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
     loop {
         sleep(POLL_INTERVAL).await;

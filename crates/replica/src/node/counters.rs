@@ -9,7 +9,8 @@ use ::metrics::{Histogram, histogram};
 use crate::metrics;
 use crate::write::batcher::Attempt;
 
-/// Maximum number of applies whose sizes are remembered for computing how far the log may be purged.
+/// Maximum number of applied groups of entries whose sizes are remembered. The sizes determine how far the log may be
+/// purged.
 const MAX_APPLIES: usize = 100_000;
 
 /// The counters and histograms of a replica.
@@ -110,7 +111,7 @@ impl Counters {
     pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
         let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
         if sizes.total <= keep {
-            // Entries that are older than the known applies are purged first.
+            // Entries that are older than the remembered groups are purged first.
             let older = live.saturating_sub(sizes.total) > keep;
             return sizes.applies.front().filter(|_| older).map(|(index, _)| index.saturating_sub(1));
         }

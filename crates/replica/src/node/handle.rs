@@ -112,7 +112,7 @@ impl Cluster {
                 None
             }
         };
-        // The handle keeps the sender. An error means that the handle is gone, so the replica can stop.
+        // The handle owns the sender, so an error means that the handle was dropped and the replica can stop.
         let end = ended.await.ok();
         let (done, graceful) = match end {
             Some(End::Stop(done)) => (Some(done), true),
@@ -390,7 +390,8 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
             behind_records: if own {
                 Some(furthest_peer.saturating_sub(applied_seq))
             } else {
-                // A status is up to a second old, so compare it with this node's position at the time it was requested.
+                // A status is up to a second old, so compare it with the position that this node had when it sent the
+                // request.
                 last_status.as_ref().map(|heard| {
                     let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
                     here.max(furthest_peer).saturating_sub(heard.status.applied_seq)

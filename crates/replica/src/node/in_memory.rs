@@ -67,13 +67,13 @@ impl InMemory {
         self.lock().stamp = stamp;
     }
 
-    /// Decides and applies a command at once.
+    /// Decides and applies a command immediately.
     pub fn submit(&self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Reply {
         self.decide(None, &actor, key.as_ref(), &command)
     }
 
     /// Like [`InMemory::submit`], with borrowed arguments and an origin. The command is encoded and decoded, as it
-    /// would be on its way through a log.
+    /// would be when passing through a real log.
     pub(crate) fn decide(
         &self,
         origin: Option<&Origin>,

@@ -23,8 +23,8 @@ use crate::types::Member;
 /// Number of log entries applied at a time.
 const ENTRIES_AT_A_TIME: u64 = 1_024;
 
-/// Loads the state database in `dir` as a node would, and recomputes the journal's hash chains. Blocks. `seen` receives
-/// the number of records read so far and the total.
+/// Loads the state database in `dir` as a node would, and recomputes the journal's hash chains. This function blocks.
+/// `seen` receives the number of records read so far and the total.
 ///
 /// # Errors
 /// Fails if something is missing or was changed.
@@ -59,7 +59,7 @@ pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
 }
 
 /// Writes the first command of a restored cluster for the node's next start. A node of any other cluster ignores it.
-/// Blocks.
+/// This function blocks.
 ///
 /// # Errors
 /// Fails if the file cannot be written.
@@ -69,7 +69,7 @@ pub fn write_first_command(data_dir: &Path, restore: &RestoreCluster) -> Result<
         .map_err(|error| StartError::Other(format!("cannot write {}: {error}", path.display())))
 }
 
-/// The data of a stopped node, including the effect of its log.
+/// The data of a stopped node, after its log has been applied.
 #[derive(Debug)]
 pub struct Survivor {
     /// The state after the last log entry.

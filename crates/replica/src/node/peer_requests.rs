@@ -70,7 +70,7 @@ impl PeerRequests {
         if !self.shared.leads() {
             return self.not_leader();
         }
-        // An idle follower sends an empty batch every second, only to probe for free capacity.
+        // An idle follower sends an empty batch every second, only to check whether the leader's queue has room.
         if !intents.is_empty() {
             self.shared.counters.forwarded();
         }
@@ -99,7 +99,7 @@ async fn install_snapshot(
     let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
     let response = raft.install_full_snapshot(vote, snapshot).await;
     let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
-    // Installing a snapshot moves its files, but a snapshot that openraft no longer needed is still there.
+    // Installing a snapshot moves its files, but they remain if openraft no longer needed the snapshot.
     drop(OwnedDir(dir));
     Ok(response)
 }
@@ -126,7 +126,7 @@ impl RequestHandler for PeerRequests {
             return state.nodes.tickets.contains_key(&node) || state.nodes.by_id.contains_key(&node);
         }
         // Ids are assigned by the log. An id that this node does not know yet may belong to the leader, so it is
-        // accepted: a node that lags must not decide by an old member list, or no leader could bring it up to date.
+        // accepted: if a lagging node relied on its outdated member list, no leader could bring it up to date.
         let unheard_of = node >= state.nodes.next || state.nodes.tickets.contains_key(&node);
         let members = &published.membership;
         unheard_of || members.get_node(&node).is_some() || state.nodes.by_id.contains_key(&node)

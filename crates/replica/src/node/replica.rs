@@ -85,7 +85,7 @@ impl Replica {
     /// Returns journal records in order. If there are none yet, waits up to `wait` for the first one.
     ///
     /// # Errors
-    /// Fails if this node does not serve, or the records cannot be read.
+    /// Fails if this node is not serving requests, or the records cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal(page)),
@@ -97,7 +97,7 @@ impl Replica {
     /// before the last one returned.
     ///
     /// # Errors
-    /// Fails if this node does not serve, or the records cannot be read.
+    /// Fails if this node is not serving requests, or the records cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal_back(page)),
@@ -109,7 +109,7 @@ impl Replica {
     /// there are no audit records up to that end. Bulk records are not read.
     ///
     /// # Errors
-    /// Fails if this node does not serve, or the records cannot be read.
+    /// Fails if this node is not serving requests, or the records cannot be read.
     pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.audit_records(page)),
@@ -117,7 +117,8 @@ impl Replica {
         }
     }
 
-    /// The journal's digest at a position; `None` if this node has not applied that record yet, or has dropped it.
+    /// Returns the journal's digest at a position, or `None` if this node has not applied that record yet, or has
+    /// dropped it.
     ///
     /// # Errors
     /// Fails if the journal cannot be read.
@@ -176,7 +177,7 @@ impl Replica {
     /// Changes the addresses of a member. An address given as `None` is left unchanged.
     ///
     /// # Errors
-    /// Fails if there is no such member, another one has the peer address, or there is no quorum.
+    /// Fails if there is no such member, another member already uses the peer address, or there is no quorum.
     pub async fn update(
         &self,
         node: u64,

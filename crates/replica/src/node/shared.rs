@@ -40,7 +40,7 @@ use crate::write::pending::PendingProposals;
 /// openraft with this crate's types and state machine.
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 
-/// The current leader and term, as this node knows them.
+/// The current leader and term, as seen by this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
     /// The leader's id, if one is known.
@@ -160,7 +160,8 @@ pub(crate) struct Shared {
     pub counters: Counters,
     /// The current leader and term.
     pub leadership: watch::Sender<Leadership>,
-    /// True if the last periodic confirmation of the leader failed. This lets most requests skip the quorum check.
+    /// True if the last periodic confirmation of the leader failed. While it is false, requests can skip the quorum
+    /// check.
     pub is_unconfirmed: AtomicBool,
     /// This node's phase.
     pub phase: Arc<watch::Sender<Phase>>,
@@ -203,7 +204,7 @@ impl Shared {
         if is_cut_off { Err(Unavailable::NoLeader) } else { Ok(()) }
     }
 
-    /// Returns the measured network latency, without the disk's.
+    /// Returns the measured network latency, excluding disk latency.
     #[must_use]
     pub(crate) fn network_delays(&self) -> Delays {
         Delays::new(self.peers.longest_round_trip(), Duration::ZERO)

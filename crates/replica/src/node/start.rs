@@ -70,7 +70,7 @@ pub struct Options {
     pub cluster: String,
     /// This node's name and addresses.
     pub member: Member,
-    /// The security of connections between peers.
+    /// The security settings for connections between peers.
     pub security: Security,
     /// Election timers.
     pub timing: Timing,
@@ -80,7 +80,8 @@ pub struct Options {
     pub has_backup_folder: bool,
     /// The threads that read the state.
     pub readers: Readers,
-    /// True if the cluster has adopted newer rules than version 0.1 supports, so its file formats are no longer needed.
+    /// True if the cluster has adopted newer rules than version 0.1 supports, so that version's file formats are no
+    /// longer needed.
     pub is_upgraded: bool,
     /// Called with the duration of each sync of the log.
     pub on_sync: Option<SyncObserver>,
@@ -92,7 +93,7 @@ pub struct Options {
     pub peer_address: BTreeMap<u64, String>,
 }
 
-/// The reason why a node cannot start. The message is written for operators.
+/// An error that prevents a node from starting. The message is written for operators.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data on disk cannot be used.
@@ -110,7 +111,7 @@ impl StartError {
 }
 
 /// Creates the databases of a new node. The first node of a new cluster gets the cluster's first command; a node that
-/// joins a cluster gets none. Blocks.
+/// joins a cluster gets none. This function blocks.
 ///
 /// # Errors
 /// Fails if there is data already, or on an I/O error.
@@ -147,7 +148,7 @@ struct Opened {
     first: Option<FirstCommand>,
 }
 
-/// Opens the databases and replays the journal up to its last flushed position. Blocks.
+/// Opens the databases and replays the journal up to its last flushed position. This function blocks.
 fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
     let dirs = Dirs { root: options.dir.clone() };
     history::check_no_conflict(&dirs)?;
@@ -293,8 +294,8 @@ async fn show_progress(shared: Arc<Shared>, last: u64) {
     }
 }
 
-/// Asks the other nodes whether this node's log lacks entries that it has acknowledged to one of them. If so, returns
-/// the reason why it must not start. Nodes that do not respond in time are ignored.
+/// Asks the other nodes whether this node's log lacks entries that it has acknowledged to one of them. If so, returns a
+/// message that explains why this node must not start. Nodes that do not respond in time are ignored.
 async fn find_rollback(
     shared: &Shared,
     vote: Option<&crate::peers::messages::Vote>,

@@ -37,7 +37,7 @@ pub struct Stats {
     pub applied_seq: u64,
     /// Cluster time, in milliseconds since the Unix epoch.
     pub cluster_time_ms: u64,
-    /// Callers that wait for their record.
+    /// Number of callers that are waiting for their record.
     pub waiting: u64,
     /// Records applied since the start.
     pub records: u64,
@@ -91,12 +91,13 @@ pub(crate) fn age(shared: &Shared) -> Duration {
     acked.map_or(known, |acked| acked.min(known))
 }
 
-/// A node without a majority's confirmation for this long counts as cut off. This is longer than an election takes, but
-/// short enough for the clients that send requests to it.
+/// A node is considered cut off if no majority has confirmed its leader for this long. This is longer than an election
+/// takes, but short enough not to keep the node's clients waiting.
 const CUT_OFF: Duration = Duration::from_secs(3);
 
-/// Returns how long the quorum has been lost, or `None` if it is present. The quorum is lost if no majority confirms
-/// the leader or commits pending entries. Heartbeats do not count, because a leader also sends them without a majority.
+/// Returns how long the quorum has been lost, or `None` if there is a quorum. The quorum is lost if no majority
+/// confirms the leader or commits pending entries. Heartbeats do not count, because a leader also sends them without a
+/// majority.
 ///
 /// Readiness, status and metrics use this to tell whether this node accepts writes.
 /// [`super::background::confirm_leader`] requests the confirmations.

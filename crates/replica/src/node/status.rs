@@ -12,7 +12,7 @@ use crate::peers::Conflict;
 use crate::peers::messages::Build;
 use crate::types::{Member, NodeHealth};
 
-/// The status of a node and its cluster, as this node knows it.
+/// The status of a node and its cluster, as seen by this node.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
     /// This node's id.
@@ -25,7 +25,7 @@ pub struct Status {
     pub applied_seq: u64,
     /// The journal's digest at that record.
     pub digest: Hash,
-    /// Time since a majority last confirmed the leader; `None` while the quorum is present.
+    /// Time since a majority last confirmed the leader; `None` while there is a quorum.
     pub quorum_lost: Option<Duration>,
     /// True if this node has a leader but cannot get writes committed.
     pub is_busy: bool,
@@ -33,7 +33,7 @@ pub struct Status {
     pub failure: Option<String>,
     /// True if the other members say that this node was removed.
     pub is_removed: bool,
-    /// The members as this node knows them.
+    /// The members as seen by this node.
     pub members: Vec<MemberStatus>,
     /// The nodes whose history conflicts with this node's, by id.
     pub rejected: BTreeMap<u64, Conflict>,
@@ -41,11 +41,11 @@ pub struct Status {
     pub clocks_ahead_ms: Option<i64>,
     /// True if cluster time is so far off that an administrator must set it.
     pub must_set_time: bool,
-    /// The reason why this node is not serving, or how its state differs from another node's; `None` if it is healthy.
+    /// Explains why this node is not serving, or how its state differs from another node's; `None` if it is healthy.
     pub problem: Option<String>,
 }
 
-/// A member without contact for longer than this may run another build by now.
+/// A member that has not been heard from for longer than this may be running a different build by now.
 const RECENT_MS: u64 = 5_000;
 
 impl Status {
@@ -74,7 +74,7 @@ impl Status {
     }
 }
 
-/// The status of one member, as this node knows it.
+/// The status of one member, as seen by this node.
 #[derive(Debug, Clone, Default)]
 pub struct MemberStatus {
     pub id: u64,

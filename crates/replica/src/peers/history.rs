@@ -1,4 +1,4 @@
-//! The last step of the greeting, in which two nodes check that they share the same history.
+//! The last step of the greeting (the peer handshake), in which two nodes check that they share the same history.
 //!
 //! The cluster id, node id and certificate can all be copied from a file, so two data directories can have the same
 //! identity. Raft cannot tell such nodes apart: it assumes that log entries with the same id have the same content.

@@ -1,7 +1,7 @@
 //! The transport between peers: authentication, requests and responses, and per-peer state.
 //!
 //! There are two main kinds of connection to a peer: append streams (one for entries, one for heartbeats), whose
-//! responses arrive in order, and one call connection for all small requests, so that a large append never delays a
+//! responses arrive in order, and one RPC connection for all small requests, so that a large append never delays a
 //! vote. Each snapshot gets its own connection.
 
 pub(crate) mod raft_network;

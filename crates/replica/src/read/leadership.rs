@@ -2,11 +2,11 @@
 //! leader has been elected, which a quorum must confirm. Initially, the leader contacts only as many peers as it needs
 //! for a quorum.
 //!
-//! A quorum is sufficient because if a newer leader acknowledged a write before the read began, a majority had already
-//! elected it. Every quorum includes a node of that majority, which stored its vote before granting it. That node
-//! reports the newer leader, and the read is not served. The argument needs neither clocks nor leases. A restarted
-//! leader must be elected again (`enable_leader_restore` is off), because it could lack entries that it had
-//! acknowledged.
+//! To see why a quorum is sufficient, suppose that a newer leader acknowledged a write before the read began. A
+//! majority must already have elected that leader. Every quorum includes a node of that majority, which stored its vote
+//! before granting it. That node reports the newer leader, and the read is not served. The argument needs neither
+//! clocks nor leases. A restarted leader must be elected again (`enable_leader_restore` is off), because it could lack
+//! entries that it had acknowledged.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -94,8 +94,8 @@ async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
 }
 
 /// Returns an index that covers every acknowledged write, once a quorum has confirmed this node's leadership. If a peer
-/// requested the index, `asking` holds the peer's id and current leader. If that leader matches, the request itself
-/// counts as the peer's confirmation.
+/// requested the index, `asking` holds the peer's id and current leader. If the peer follows this leader, its request
+/// counts as a confirmation.
 pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>) -> Option<u64> {
     let node = shared.node;
     let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;

@@ -35,7 +35,7 @@ impl FrozenState {
     }
 }
 
-/// Which threads read the state. This determines how the state machine updates it.
+/// Specifies which threads read the state. This determines how the state machine updates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
     /// Readers run on other threads and never block. The parts of the state that change are copied.

@@ -1,8 +1,8 @@
 //! The `log` database: older entries of the Raft log by index, and a few named values.
 //!
 //! Entries and values are in separate column families. Entries are added at the end and dropped at the beginning, in
-//! whole files. Only the values use RocksDB's write-ahead log: [our own](super::Wal) keeps the entries until they have
-//! been flushed to this database.
+//! whole files. Only the values use RocksDB's write-ahead log: [the node's own WAL](super::Wal) keeps the entries until
+//! they have been flushed to this database.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -5,7 +5,7 @@
 //!
 //! - The write-ahead log (`Wal`) is synced with every group commit, and holds the newest entries of the Raft log.
 //! - The `log` database (`LogDb`) holds older entries and a few named values, such as the vote.
-//! - The `state` database (`StateDb`) is written after both, and only a flush makes it durable.
+//! - The `state` database (`StateDb`) is written after the other two, and only a flush makes it durable.
 
 mod checkpoint;
 mod checksums;

@@ -23,8 +23,8 @@
 //! The mark is `qmprom01` as long as version 0.1 may have to read the file. [`Wal::marked`] replaces it with random
 //! bytes, so that data sent by a client can never be mistaken for a record.
 //!
-//! Segments before a gap in the sequence numbers were released. A record that a crash left half written was never
-//! acknowledged and is ignored. It cannot damage another record, because no two records share a page.
+//! If the sequence numbers have a gap, the segments before it have been released. A record that a crash left half
+//! written was never acknowledged and is ignored. It cannot damage another record, because no two records share a page.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};

@@ -27,7 +27,7 @@ use quartermaster_core::domain::rules::Rules;
 pub(crate) const MAX_BATCH_INTENTS: usize = 2_048;
 /// Maximum size of a log entry (about 2,500 small reports). A single large intent may exceed it.
 pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
-/// Maximum size of one intent. This covers a full usage request or any realistic license.
+/// Maximum size of one intent. This covers the largest usage request or any realistic license.
 pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
 /// Timeout for one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader
 /// hangs.
@@ -61,7 +61,8 @@ enum Item {
 /// The reply channel of a forwarded batch.
 struct Forwarder {
     answer: oneshot::Sender<Attempt>,
-    /// The batch holds the permit, because the RPC may be cancelled while the batch is still queued.
+    /// The batch holds the permit rather than the RPC, because the RPC may be cancelled while the batch is still
+    /// queued.
     _permit: OwnedSemaphorePermit,
 }
 
@@ -116,7 +117,7 @@ impl Proposals {
     /// Takes all permits for forwarded batches, and holds them until the returned value is dropped.
     #[cfg(test)]
     pub(crate) fn take_all_places(&self) -> Vec<OwnedSemaphorePermit> {
-        // A capacity probe may briefly hold a permit.
+        // A follower that checks for room in the queue (by sending an empty batch) may briefly hold a permit.
         std::iter::repeat_with(|| Arc::clone(&self.forwarded).try_acquire_owned().ok())
             .flatten()
             .take(MAX_FORWARDED)
@@ -162,8 +163,8 @@ impl PendingBatch {
                 if !has_room && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
-                // Nodes older than 0.3 forward these intents without checking them. Drop only these intents, so that a
-                // login in the same batch still succeeds.
+                // Nodes older than 0.3 forward intents that should have been rejected. Drop only those intents, so that
+                // a login in the same batch still succeeds.
                 let count = intents.len();
                 intents.retain(|intent| !is_rejected(intent));
                 match intents.len() {
@@ -192,8 +193,8 @@ impl PendingBatch {
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     let mut window = Window::default();
     let mut left_over = None;
-    // A time step or the end of an outage must be recorded by exactly one batch, so batches must not overlap while
-    // either is pending.
+    // A step of cluster time or the end of an outage must be recorded by exactly one batch, so batches must not overlap
+    // while either is pending.
     let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
     loop {
         let first = match left_over.take() {

@@ -44,8 +44,8 @@ struct Waiter {
     intent: Bytes,
     /// True if the intent was proposed at least once.
     tried: bool,
-    /// Number of attempts that may still append the intent to the log: those in flight and those with an unknown
-    /// outcome.
+    /// Number of attempts that may have appended, or may still append, the intent to the log: those in flight and those
+    /// with an unknown outcome.
     open: u32,
     answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
 }

@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batcher::MAX_BATCH_BYTES;
 
-/// Number of batches started during one long commit round, so that a request waits only a small fraction of a round.
+/// Number of batches started during one long commit round (the time from proposal to commit), so that a request waits
+/// for only a small fraction of a round.
 const BATCHES_PER_ROUND: u32 = 24;
 /// Minimum time between two overlapping batches. This is the resolution of tokio's timers.
 const MIN_GAP: Duration = Duration::from_millis(1);

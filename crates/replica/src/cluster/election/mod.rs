@@ -60,7 +60,7 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
 }
 
 /// Returns true if a stalled commit can still succeed: this leader's disk works, and a majority of voters have working
-/// disks and have responded `within` the given time.
+/// disks and have responded within the given time.
 fn can_commit(shared: &Shared, within: Duration) -> bool {
     let syncs = |health: NodeHealth| health.disk_hangs().is_none();
     // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
@@ -99,8 +99,9 @@ impl Elections<'_> {
         }
     }
 
-    /// Sends heartbeats while this node is the leader. Without a majority it mostly stays silent, because a follower
-    /// that hears it votes for no one else, and that vote may be needed. An occasional heartbeat detects a newer term.
+    /// Sends heartbeats while this node is the leader. A leader without a majority mostly stays silent, because
+    /// followers that receive its heartbeats will not vote for another candidate, which could block an election. It
+    /// still sends an occasional heartbeat to detect a newer term.
     async fn send_heartbeats(self) -> Result<(), Ended> {
         let Elections { shared, raft, .. } = self;
         let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
@@ -122,8 +123,8 @@ impl Elections<'_> {
         }
     }
 
-    /// Campaigns when no leader has been heard for too long. A pre-vote comes first, so that a node returning from a
-    /// partition cannot depose a healthy leader. openraft ignores a learner's campaign.
+    /// Campaigns when this node has not heard from a leader for too long. A pre-vote comes first, so that a node
+    /// returning from a partition cannot depose a healthy leader. openraft ignores a learner's campaign.
     async fn campaign_after_silence(self) -> Result<(), Ended> {
         let timing = self.shared.timing;
         let mut picked = random();

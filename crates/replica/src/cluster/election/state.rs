@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::cluster::timing::{Delays, Timing};
 use crate::peers::messages::{LogId, Vote, VoteRequest};
 
-/// Gap between the campaigns of successive nodes after the leader's process exits, in addition to the time of an
-/// election. The first node waits for half of it, so that the others have noticed the exit too.
+/// Delay between the campaigns of successive nodes after the leader's process exits, in addition to the duration of an
+/// election. The first node waits half this long, so that the others have time to notice the exit too.
 pub(super) const TURN: Duration = Duration::from_millis(20);
 
 /// The role that follows from a node's current vote.
@@ -16,9 +16,10 @@ pub(super) enum Role {
     Leader { acknowledged_ago: Option<Duration> },
     /// The node has accepted another node as the leader.
     Follower,
-    /// The leader's process exited `since` ago. `rank` voters with lower ids campaign before this node.
+    /// The leader's process exited `since` ago. `rank` is the number of voters that have lower ids and therefore
+    /// campaign before this node.
     Leaderless { since: Duration, rank: u32 },
-    /// The node has voted, possibly for itself, and knows of no winner.
+    /// The node has voted, possibly for itself, but has not learned of a winner.
     Undecided,
 }
 

@@ -29,7 +29,8 @@ const MAX_ROUND: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Commits {
-    /// While an entry is pending: the last applied index, and the time since which the next one has been awaited.
+    /// While an entry is pending: the last applied index, and the time at which this node began waiting for the next
+    /// entry.
     waiting: Mutex<Option<(u64, Instant)>>,
     /// The time at which this leader's next batch would commit if it took as long as the last one.
     next_due: Mutex<Option<Instant>>,
@@ -87,7 +88,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     }
 }
 
-/// Returns the members, including this node, that have synced the log up to `index`, or `None` unless this node is
+/// Returns the members, including this node, that have synced the log up to `index`, or `None` if this node is not the
 /// leader.
 #[must_use]
 pub(crate) fn synced(raft: &Raft, index: u64) -> Option<BTreeSet<u64>> {
@@ -97,8 +98,8 @@ pub(crate) fn synced(raft: &Raft, index: u64) -> Option<BTreeSet<u64>> {
     Some(matched.filter(|(_, last)| last.is_some_and(|last| last.index >= index)).map(|(&node, _)| node).collect())
 }
 
-/// Writes a blank entry and returns the members that have synced it, once they are `enough` or on timeout. Returns
-/// `None` if this node is not the leader.
+/// Writes a blank entry and waits until the members that have synced it satisfy `enough`, or until the timeout. Returns
+/// those members. Returns `None` if this node is not the leader.
 pub(crate) async fn probe(raft: &Raft, enough: impl Fn(&BTreeSet<u64>) -> bool) -> Option<BTreeSet<u64>> {
     let index = raft.metrics().borrow_watched().last_log_index.map_or(0, |last| last + 1);
     let until = Instant::now() + PROBE_TIMEOUT;

@@ -13,7 +13,7 @@ use crate::node::shared::Shared;
 use crate::store::durable;
 use crate::types::LookupProblem;
 
-/// The file in the data directory. It is only a cache, and earlier releases ignore it.
+/// The name of the address file in the data directory. It is only a cache, and earlier releases ignore it.
 const FILE: &str = "addresses.toml";
 /// Interval at which the results of lookups are logged and saved.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 type Addresses = BTreeMap<String, Vec<IpAddr>>;
 
-/// Loads the addresses that the node in `dir` has saved into the resolver. Blocks.
+/// Seeds the resolver with the addresses that were saved in `dir`. This function blocks.
 pub fn recall_addresses(dir: &Path) {
     match read(dir) {
         Ok(saved) => saved.iter().for_each(|(host, addresses)| resolver().remember(host, addresses)),
@@ -35,7 +35,7 @@ fn read(dir: &Path) -> io::Result<Addresses> {
     toml::from_str(&quartermaster_types::text::read(&dir.join(FILE))?).map_err(io::Error::other)
 }
 
-/// Writes the file, unless it has these addresses already. Blocks.
+/// Writes the file, unless it already contains these addresses. This function blocks.
 fn save(dir: &Path, addresses: &Addresses) -> io::Result<()> {
     if read(dir).is_ok_and(|saved| saved == *addresses) {
         return Ok(());
@@ -47,7 +47,7 @@ fn hosts(shared: &Shared) -> BTreeSet<String> {
     shared.peers.addresses().iter().filter_map(|address| host_name(address)).map(str::to_owned).collect()
 }
 
-/// Returns the problems with looking up this node's peers.
+/// Returns the DNS lookup problems for this node's peers.
 pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
     let problem = |host: String| {
         let error = resolver().problem(&host).as_ref().map(Problem::to_string)?;
@@ -56,7 +56,7 @@ pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
     hosts(shared).into_iter().filter_map(problem).collect()
 }
 
-/// Looks the names up, logs problems, and saves the addresses, until the task is aborted.
+/// Resolves the peers' names, logs problems, and saves the addresses, until the task is aborted.
 pub(crate) async fn watch(shared: &Shared) {
     let mut refreshed = Instant::now();
     let mut logged = Vec::new();

@@ -34,7 +34,7 @@ impl Obstacles {
     }
 }
 
-/// The last obstacles of the peers that are up.
+/// The obstacles that each reachable peer last reported.
 #[derive(Default)]
 pub(crate) struct PeerObstacles(Mutex<BTreeMap<u64, Obstacles>>);
 

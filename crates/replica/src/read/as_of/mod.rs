@@ -60,7 +60,7 @@ pub struct Query {
     scope: Scope,
     /// The newest record that the reader may see.
     last: u64,
-    /// Number of times that cluster time had been set as of record `last`.
+    /// Number of times that cluster time had been set manually as of record `last`.
     times_set: u32,
 }
 
@@ -81,7 +81,7 @@ pub struct Point {
     pub time: Moment,
 }
 
-/// The reason why an as-of query failed.
+/// An error from an as-of query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AsOfError {
     /// The requested point is older than the history that this node keeps.

@@ -1,5 +1,5 @@
-//! The serialized layouts of openraft's types, fixed since version 0.1. If openraft changes a type, only the conversion
-//! to and from its layout needs to change.
+//! The serialized layouts of openraft's types, unchanged since version 0.1. If openraft changes a type, only the
+//! conversion to and from its layout needs to change.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -17,7 +17,7 @@ use crate::{Page, PageBack};
 /// Number of audit records read at a time.
 const RECORDS_AT_A_TIME: usize = 4_096;
 
-/// A cache of the records that set cluster time. The journal is searched again only after the time is set again.
+/// A cache of the records that set cluster time. It is only refreshed after the time is set again.
 #[derive(Default)]
 pub(super) struct Timeline {
     /// Number of times that cluster time had been set as of the last search.
@@ -75,7 +75,8 @@ fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
     }
 }
 
-/// Returns the last record in `first..=last` that is not later than `time`. `first` must not be later than `time`.
+/// Returns the last record in `first..=last` with a timestamp at or before `time`. The timestamp of `first` must be at
+/// or before `time`.
 fn newest_at(archive: &impl Archive, time: Moment, mut first: u64, mut last: u64) -> Result<u64, AsOfError> {
     while first < last {
         let middle = first + (last - first).div_ceil(2);
