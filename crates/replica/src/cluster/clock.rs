@@ -46,7 +46,7 @@ pub(crate) fn wall() -> Moment {
 pub(super) enum Clocks {
     /// A majority of the clocks agree, and are this many milliseconds ahead of this node's wall clock.
     Agree(i64),
-    /// No majority agrees on a time, but a majority of the clocks are not behind this node's wall clock.
+    /// No majority agrees on a time, but a majority of the clocks are not far behind this node's wall clock.
     NoEarlier,
     /// No majority agrees on a time, and too few clocks have reached this node's time to form a majority.
     Disagree,

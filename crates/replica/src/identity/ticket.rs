@@ -26,7 +26,7 @@ pub struct Ticket {
     pub identity: NodeIdentity,
 }
 
-/// A member, as a ticket names it.
+/// A member, as listed in a ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TicketMember {
     pub id: u64,
@@ -54,10 +54,11 @@ struct TicketFile {
 }
 
 impl Ticket {
-    /// Writes the ticket to a file that must not exist yet. It holds private keys: only its owner can read it.
+    /// Writes the ticket to a file that must not exist yet. Only the owner can read the file, because it holds private
+    /// keys.
     ///
     /// # Errors
-    /// Fails if there is a file already, or it cannot be written.
+    /// Fails if the file already exists or cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), IdentityError> {
         let file = TicketFile {
             format: TICKET_FORMAT,
@@ -78,7 +79,7 @@ impl Ticket {
     /// Reads a ticket.
     ///
     /// # Errors
-    /// Fails if it cannot be read, is not a valid ticket, or its certificate is another node's.
+    /// Fails if it cannot be read, is not a valid ticket, or its certificate belongs to another node.
     pub fn read(path: &Path) -> Result<Self, IdentityError> {
         Self::parse(&read(path)?)
     }

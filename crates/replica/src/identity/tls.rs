@@ -31,7 +31,7 @@ pub fn peer_server(identity: &NodeIdentity) -> Result<Arc<ServerConfig>, Identit
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain(&identity.node)?, key(&identity.node)?)
         .map_err(|error| IdentityError::unusable("node certificate", error))?;
-    // Every connection authenticates the peer: none resumes an earlier session.
+    // Disable session resumption, so that every connection authenticates the peer.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }

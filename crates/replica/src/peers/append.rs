@@ -19,11 +19,11 @@ use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purp
 
 /// Maximum number of requests in flight on one connection. The receiver's queue has the same size.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
-/// A connection is dropped if requests are pending and no response has arrived for this long. It is longer than a
-/// slow disk takes to sync.
+/// A connection is dropped if requests are pending and no response has arrived for this long. The timeout is longer
+/// than a slow disk takes to sync.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Each request also gets the time to transfer its bytes at this rate (256 kbit/s). The sender cannot observe their
-/// progress, because they sit in kernel and network buffers.
+/// The timeout is extended by the time needed to transfer each request at this rate (256 kbit/s). The sender cannot
+/// observe the transfer's progress, because the bytes sit in kernel and network buffers.
 const MIN_BYTES_PER_SECOND: u32 = 32_000;
 /// A connection that has been idle for this long is not reused, because the receiver is about to close it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -35,7 +35,8 @@ struct SentRequest {
     previous: Option<LogId>,
     /// The last entry that the peer was known to have when the request was sent.
     known: Option<LogId>,
-    /// The send time if the request carried no entries. Its response then measures the round trip.
+    /// The time at which the request was sent, if it carried no entries. The response to such a request is used to
+    /// measure the round-trip time.
     heartbeat: Option<Instant>,
     /// The size of the request.
     bytes: u32,

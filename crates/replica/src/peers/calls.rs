@@ -19,7 +19,7 @@ use super::messages::{
 const MAX_QUEUED_CALLS: usize = 1_024;
 /// Interval between pings.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// A connection is considered dead after this long without a message, which spans several pings.
+/// A connection is considered dead after this long without a message. This spans several ping intervals.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the oldest message set that contains the request.
@@ -39,7 +39,7 @@ pub(super) struct Job {
     reply: oneshot::Sender<Result<ResponseBody, RequestFailed>>,
 }
 
-/// The reason why a request got no response.
+/// Describes why a request got no response.
 enum RequestFailed {
     /// The request was not sent.
     NotSent(LinkError),
@@ -170,7 +170,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
         Err(error) => error,
     };
     for reply in std::mem::take(&mut lock(&pending).waiting).into_values() {
-        // Sending fails when the caller no longer waits, which is fine.
+        // Sending fails when the caller is no longer waiting, which is fine.
         drop(reply.send(Err(RequestFailed::Lost(error.clone()))));
     }
     jobs.close();
@@ -216,7 +216,7 @@ async fn send(
     timeout(SILENCE_TIMEOUT, writer.flush()).await.unwrap_or(Err(LinkError::Slow("sending")))
 }
 
-/// Passes every response to the caller that waits for it.
+/// Passes every response to the caller that is waiting for it.
 async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reader) -> LinkError {
     loop {
         let response: Response = match timeout(SILENCE_TIMEOUT, reader.expect()).await {
@@ -248,7 +248,7 @@ impl Pending {
         Some(Request { id: self.last, within_ms: left_ms(job.deadline), body: job.body })
     }
 
-    /// Creates a ping, and forgets the requests whose callers are gone.
+    /// Creates a ping, and discards the requests whose callers are gone.
     fn ping(&mut self) -> Request {
         self.waiting.retain(|_, reply| !reply.is_closed());
         self.last += 1;

@@ -21,7 +21,8 @@ use crate::types::Member;
 
 /// Initial delay after a failed connection attempt. It is shorter than an election.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
-/// Number of times the delay doubles. It stays under a third of a second, so that a returning peer is reached quickly.
+/// Number of times the delay doubles. The delay stays under a third of a second, so that a returning peer is reached
+/// quickly.
 const PAUSE_DOUBLINGS: u32 = 5;
 
 /// The identity that this node presents to its peers.
@@ -30,7 +31,7 @@ pub struct Local {
     /// This node's id.
     pub node: u64,
     pub cluster: String,
-    /// The security of peer connections.
+    /// The security settings for peer connections.
     pub security: Security,
 }
 
@@ -62,7 +63,7 @@ impl<T> Current<T> {
     }
 }
 
-/// The security of connections between peers.
+/// The security settings for connections between peers.
 #[derive(Clone)]
 pub enum Security {
     /// Mutual TLS with certificates issued by the cluster's CA.
@@ -78,10 +79,10 @@ pub enum Security {
     PlainLoopback,
 }
 
-/// The reason why a call to a peer failed.
+/// An error from a call to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailed {
-    /// The call certainly did not reach the peer.
+    /// The call definitely did not reach the peer.
     #[error("cannot reach node {node}: {reason}")]
     Unreachable {
         /// The peer.
@@ -120,7 +121,7 @@ pub struct Traffic {
     pub received_bytes: u64,
     /// Connections that failed or broke.
     pub failures: u64,
-    /// The last measured round trip in microseconds; `None` before the first.
+    /// The last measured round trip in microseconds; `None` until one has been measured.
     pub round_trip_us: Option<u64>,
 }
 
@@ -160,7 +161,7 @@ pub(crate) struct Peer {
     count: Arc<Bytecount>,
     failures: AtomicU64,
     round_trip_us: AtomicU64,
-    /// The newest message set that the peer supported on the last call connection; 0 before the first.
+    /// The newest message set that the peer supported on the last call connection; 0 if there has been none.
     messages: AtomicU8,
     /// True if the peer rejected the last connection because this node is not a member.
     says_removed: AtomicBool,
@@ -182,8 +183,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // The tasks that own the call connections hold references to their peers. They end only when these channels
-        // close.
+        // The tasks that own the call connections hold references to their peers. Those tasks end only when these
+        // channels close.
         for peer in lock(&self.peers).values() {
             lock(&peer.calls).take();
         }
@@ -197,8 +198,8 @@ impl Peers {
         Self::with_addresses(local, BTreeMap::new())
     }
 
-    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have moved
-    /// that the cluster cannot commit their new addresses.
+    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have changed
+    /// their addresses that the cluster cannot commit the new ones.
     #[must_use]
     pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
         Self {
@@ -344,7 +345,7 @@ impl Peers {
         self.get(node).map(|peer| Arc::clone(&peer.count)).unwrap_or_default()
     }
 
-    /// Returns the peer `node`, with the address in `member`. It is added if it is new.
+    /// Returns the peer `node`, adding it if it is new. Its address is taken from `member`.
     pub(crate) fn get_or_add(&self, node: u64, member: &Member) -> Arc<Peer> {
         self.inner.update_member(&mut lock(&self.inner.peers), node, member)
     }
@@ -419,7 +420,7 @@ impl Peer {
         Ok(link)
     }
 
-    /// Returns the address for the next connection. If there are two, they alternate until one works.
+    /// Returns the address for the next connection. If there are two, they are tried alternately until one works.
     pub(super) fn address(&self) -> String {
         let other = self.other_address.clone().filter(|_| lock(&self.pause).failures.is_multiple_of(2));
         other.unwrap_or_else(|| lock(&self.member).peer.clone())

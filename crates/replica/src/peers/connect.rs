@@ -26,7 +26,7 @@ pub(super) async fn connect(
     purpose: Purpose,
     count: Arc<Bytecount>,
 ) -> Result<Link, LinkError> {
-    // A slower lookup continues in the background, and a later attempt uses its result.
+    // A lookup that times out continues in the background, and a later attempt uses its result.
     let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
     let connecting = async {
         let mut link = Link::new(open(&local, node, &address, &resolved).await?);

@@ -30,7 +30,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of a frame's length field.
 const LENGTH_BYTES: usize = 4;
 
-/// The reason why a connection ended.
+/// An error that ends a connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LinkError {
     /// The peer has closed the connection.
@@ -69,7 +69,7 @@ pub(crate) enum LinkError {
     /// The peer has opened newer connections for the same purpose.
     #[error("replaced by a newer connection from the same peer")]
     Replaced,
-    /// Without TLS only loopback is allowed.
+    /// The address is not a loopback address, which is required without TLS.
     #[error("{0} is not a loopback address, and this cluster runs without TLS")]
     NotLoopback(String),
     /// The peer does not support this message.
@@ -90,7 +90,7 @@ impl From<std::io::Error> for LinkError {
 pub(crate) trait Channel: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Channel for T {}
 
-/// Numbers of bytes sent and received.
+/// Counts of the bytes sent and received.
 #[derive(Debug, Default)]
 pub(crate) struct Bytecount {
     /// Bytes sent.
@@ -190,7 +190,7 @@ impl Writer {
         self.flush().await
     }
 
-    /// Closes the connection properly, so that the peer sees its end and not an error.
+    /// Closes the connection gracefully, so that the peer sees EOF instead of an error.
     pub(crate) async fn close(&mut self) -> Result<(), LinkError> {
         Ok(SinkExt::<Bytes>::close(&mut self.frames).await?)
     }

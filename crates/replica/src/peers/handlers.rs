@@ -26,7 +26,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_CALLS: usize = 1_024;
 /// Maximum duration of a call, regardless of the caller's timeout.
 const MAX_CALL_TIME: Duration = Duration::from_secs(60);
-/// The error for requests that followed a failed one.
+/// The error for requests that are dropped because an earlier request failed.
 const DROPPED: &str = "an earlier request on this stream failed";
 
 /// An active append stream into openraft.
@@ -94,8 +94,8 @@ impl<I: RequestHandler> Appends<'_, I> {
             Running { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
         });
         self.waiting.push_back(session);
-        // The channel is as large as the in-flight limit, so it has space. If the stream has ended, its responses say
-        // so.
+        // The channel is as large as the in-flight limit, so it has space. If the stream has ended, that is reported
+        // through its responses.
         drop(running.requests.try_send(request));
         Ok(())
     }
@@ -137,7 +137,7 @@ impl<I: RequestHandler> Appends<'_, I> {
     }
 }
 
-/// Serves a call connection until it ends. On a connection for joining, only a join is allowed.
+/// Serves a call connection until it ends. A connection that was opened for joining only accepts join requests.
 pub(super) async fn serve_calls<I: RequestHandler>(
     state: &Arc<ServerState<I>>,
     link: &mut Link,

@@ -20,14 +20,14 @@ use super::messages::WIRE_FORMAT;
 const HISTORY_MESSAGES: u8 = 4;
 /// The maximum number of rejected peers that are remembered.
 const MAX_REJECTED: usize = 64;
-/// Time for which a rejected non-member stays in the status after its last connection.
+/// How long a rejected non-member remains listed in the status after its last connection attempt.
 const REPORT_STRANGER_FOR: Duration = Duration::from_secs(10);
 
-/// A summary of a node's data. It is a message between peers, so its fields cannot change.
+/// A summary of a node's data. It is sent to peers, so its fields cannot change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
     /// The bootstrap mark: the journal's digest after its first record. That record contains a random number, so no two
-    /// bootstraps have the same mark. `None` until the node has applied it.
+    /// bootstraps have the same mark. `None` until the node has applied that record.
     pub bootstrap: Option<Hash>,
     /// True if the node has ever stored a log entry.
     pub has_log: bool,
@@ -42,7 +42,7 @@ pub(crate) struct History {
     pub only_voter_at: Option<u64>,
 }
 
-/// The reason why a node cannot be the member that it claims to be.
+/// Evidence that a node cannot be the member that it claims to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
     /// The bootstrap marks differ.
@@ -62,13 +62,14 @@ pub enum Conflict {
 impl History {
     /// Returns the conflict if `node`, whose history this is, has lost data that `earlier` proves it had.
     ///
-    /// `earlier` must have been taken before `self`. Otherwise a node that has moved on in between would look as if it
-    /// had lost something.
+    /// `earlier` must have been taken before `self`. Otherwise a node whose history advanced in between would look as
+    /// if it had lost something.
     pub(crate) fn has_lost(&self, node: u64, earlier: &History) -> Option<Conflict> {
         if !self.has_log && earlier.is_strict && earlier.voters.contains(&node) {
             return Some(Conflict::Emptied);
         }
-        // No membership change commits without the only voter, so its log has them all.
+        // A membership change cannot be committed without the only voter, so that voter's log must contain every
+        // change.
         let missed_change = self.only_voter_at.is_some_and(|index| earlier.membership > Some(index));
         missed_change.then(|| self.other_bootstrap(earlier).unwrap_or(Conflict::RolledBack))
     }
@@ -82,7 +83,7 @@ impl History {
 #[derive(Default)]
 pub(crate) struct HistoryCheck {
     own: OnceLock<Box<dyn Fn() -> History + Send + Sync>>,
-    /// The peers whose last greeting was rejected, with its time.
+    /// The peers whose last greeting was rejected, with the time of the rejection.
     rejected: Mutex<BTreeMap<u64, (Conflict, Instant)>>,
     /// The last peer whose history showed that this node has lost data.
     evidence: watch::Sender<Option<(u64, History)>>,
@@ -99,19 +100,20 @@ impl HistoryCheck {
         self.own.get().map(|own| own()).unwrap_or_default()
     }
 
-    /// Returns a receiver of the peers' histories which show that this node has lost data.
+    /// Subscribes to peer histories that show that this node has lost data.
     pub(crate) fn evidence(&self) -> watch::Receiver<Option<(u64, History)>> {
         self.evidence.subscribe()
     }
 
-    /// Returns the rejected peers. A member is listed until it connects successfully, also after it has stopped.
+    /// Returns the rejected peers. A member is listed until it connects successfully, even if it has stopped in the
+    /// meantime.
     pub(crate) fn rejected(&self, is_member: impl Fn(u64) -> bool) -> BTreeMap<u64, Conflict> {
         let mut rejected = lock(&self.rejected);
         rejected.retain(|&node, (_, at)| is_member(node) || at.elapsed() < REPORT_STRANGER_FOR);
         rejected.iter().map(|(&node, &(conflict, _))| (node, conflict)).collect()
     }
 
-    /// Runs the check on the side that connects. `before` is this node's history from before it connected.
+    /// Runs the check on the connecting side. `before` is this node's history from before it connected.
     ///
     /// The other side sends its history with its welcome, and this side does not wait for a verdict, so the check costs
     /// no round trip.
@@ -131,7 +133,7 @@ impl HistoryCheck {
         self.compare(node, peer, [before, &theirs, &own])
     }
 
-    /// Runs the check on the side that accepts, after its welcome.
+    /// Runs the check on the accepting side, after it has sent its welcome.
     pub(super) async fn as_server(&self, link: &mut Link, node: u64, peer: u64) -> Result<(), LinkError> {
         if link.messages < HISTORY_MESSAGES {
             return self.check_unmarked(peer);

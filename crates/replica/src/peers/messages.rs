@@ -15,8 +15,9 @@ use crate::types::{Member, NodeHealth, Obstacles, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
-/// The newest message set that this build supports, all in [`WIRE_FORMAT`]. Version 0.1 supports set 1 and closes any
-/// connection on which it receives something else, so newer messages are only sent to peers that announce a higher set.
+/// The latest message set that this build supports. All sets use [`WIRE_FORMAT`]. Version 0.1 supports set 1 and closes
+/// any connection on which it receives something else, so newer messages are only sent to peers that announce a higher
+/// set.
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
@@ -66,7 +67,7 @@ pub enum Purpose {
     Join,
 }
 
-/// The first frame from the side that connects.
+/// The first frame sent by the connecting side.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// [`MAGIC`].
@@ -75,7 +76,7 @@ pub struct Hello {
     pub newest: u8,
     /// The sender's cluster.
     pub cluster: String,
-    /// The sender's id; over TLS it must be the certificate's.
+    /// The sender's id; with TLS, it must match the id in the certificate.
     pub node: u64,
     /// The node that the sender intends to reach.
     pub target: u64,
@@ -83,7 +84,7 @@ pub struct Hello {
     pub purpose: Purpose,
 }
 
-/// The first frame from the side that accepts.
+/// The first frame sent by the accepting side.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Welcome {
     /// The connection is accepted.
@@ -95,7 +96,7 @@ pub enum Welcome {
     No(Rejected),
 }
 
-/// The reason why a connection was rejected.
+/// The reason for rejecting a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejected {
     /// The greeting is malformed.
@@ -107,7 +108,7 @@ pub enum Rejected {
     /// The address belongs to a different node than the caller expected.
     #[error("it is node {0}, not the expected node")]
     OtherNode(u64),
-    /// The certificate is another node's.
+    /// The certificate belongs to another node.
     #[error("the certificate belongs to node {0}, not to the node named in the greeting")]
     OtherCertificate(u64),
     /// The caller is not a member.
@@ -129,9 +130,10 @@ pub enum PeerCall {
         /// Intents as `domain` encodes them.
         intents: Vec<Bytes>,
     },
-    /// To the leader: a log index that covers every write acknowledged so far. Response: [`PeerReply::ReadIndex`].
+    /// To the leader: request a log index that covers every write acknowledged so far. Response:
+    /// [`PeerReply::ReadIndex`].
     ReadIndex {
-        /// The leader that the caller follows. If that is the receiver, the caller counts towards its quorum.
+        /// The leader that the caller follows. If that is the receiver, the caller counts toward the receiver's quorum.
         #[serde(with = "encoding")]
         followed_leader: LeaderId,
     },
@@ -144,19 +146,20 @@ pub enum PeerCall {
         /// The node's name and addresses.
         member: Member,
     },
-    /// The highest log id that the receiver, as a leader, knows the caller to have acknowledged. Response:
+    /// Requests the highest log id that the caller acknowledged while the receiver was its leader. Response:
     /// [`PeerReply::Acknowledged`].
     Acknowledged,
-    /// The receiver's status. Response: [`PeerReply::Status`].
+    /// Requests the receiver's status. Response: [`PeerReply::Status`].
     Status,
     /// To the leader: change the members. Response: [`PeerReply::Done`].
     Members(MembersCall),
-    /// The receiver's build. Response: [`PeerReply::Build`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// Requests the receiver's build. Response: [`PeerReply::Build`]. Only sent to peers that support this call
+    /// ([`NEWEST_MESSAGES`]).
     Build,
-    /// The receiver's health. Response: [`PeerReply::Health`]. Only for peers that know this call
+    /// Requests the receiver's health. Response: [`PeerReply::Health`]. Only sent to peers that support this call
     /// ([`NEWEST_MESSAGES`]).
     Health,
-    /// The receiver's obstacles. Response: [`PeerReply::Obstacles`]. Only for peers that know this call
+    /// Requests the receiver's obstacles. Response: [`PeerReply::Obstacles`]. Only sent to peers that support this call
     /// ([`NEWEST_MESSAGES`]).
     Obstacles,
 }
@@ -170,7 +173,7 @@ pub enum MembersCall {
     Remove(u64),
     /// Transfers leadership to a voter.
     Transfer(u64),
-    /// Changes the given addresses of a member. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// Changes the given addresses of a member. Only sent to peers that support this call ([`NEWEST_MESSAGES`]).
     Update {
         /// The member's id.
         node: u64,
@@ -200,7 +203,7 @@ impl fmt::Debug for PeerCall {
 /// The response to a [`PeerCall`]. New variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerReply {
-    /// The intents were handed to the log; the caller waits for its own apply.
+    /// The intents were handed to the log; the caller waits until it has applied them itself.
     Proposed,
     /// The peer is not the leader.
     NotLeader {
@@ -212,9 +215,9 @@ pub enum PeerReply {
         /// The index.
         log_index: u64,
     },
-    /// The caller is a learner now.
+    /// The caller is now a learner.
     Joined {
-        /// All members, the caller among them.
+        /// All members, including the caller.
         members: BTreeMap<u64, Member>,
     },
     /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since
@@ -278,7 +281,7 @@ impl Build {
     }
 }
 
-/// The highest log id that a leader knows a node to have stored durably, and the leadership in which it learned that.
+/// The highest log id that a node has acknowledged as durable, and the leader that received the acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledged {
     /// The leader's term and id.
@@ -383,7 +386,7 @@ pub enum SnapshotPart {
         /// The metadata of the snapshot.
         #[serde(with = "encoding")]
         meta: SnapshotMeta,
-        /// The files, in the order in which they come.
+        /// The files, in the order in which they are sent.
         files: Vec<FileHead>,
     },
     /// The next bytes of the current file.

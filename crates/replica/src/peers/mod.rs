@@ -51,8 +51,8 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// connection, and must not block.
     ///
     /// A member may do everything except join. A node that holds a ticket may join ([`Purpose::Join`]). A removed node
-    /// may do nothing. A node whose log is still empty knows no members, so it accepts any node with a certificate of
-    /// its cluster.
+    /// may do nothing. While this node's log is still empty, it does not know the members, so it accepts any node with
+    /// a certificate from the same cluster.
     fn may_connect(&self, node: u64, purpose: Purpose) -> bool;
 
     /// Appends entries. Responses are in order, and end after a conflict or a higher vote (see `Raft::stream_append`).

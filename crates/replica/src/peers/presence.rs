@@ -13,7 +13,7 @@ use super::client::{Peer, Peers};
 use super::connect::CONNECT_TIMEOUT;
 use crate::ignore;
 
-/// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first may still
+/// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first probe may still
 /// connect.
 const PROBES: usize = 3;
 const BETWEEN_PROBES: Duration = Duration::from_millis(10);
@@ -32,7 +32,7 @@ pub(super) enum Presence {
     Gone(Instant),
 }
 
-/// Counts as a connection from a peer until it is dropped.
+/// A guard that counts as one incoming connection from a peer until it is dropped.
 pub(super) struct Incoming(Arc<Peer>);
 
 impl Drop for Incoming {
@@ -69,7 +69,7 @@ impl Peers {
         if let Presence::Gone(since) = presence { Some(since.elapsed()) } else { None }
     }
 
-    /// Waits until a peer is newly found to be gone.
+    /// Waits until a peer is next detected to have exited.
     pub(crate) async fn wait_until_gone(&self, node: u64) {
         let Some(peer) = self.get(node) else { return std::future::pending().await };
         loop {

@@ -174,7 +174,7 @@ impl NetStreamAppend<TypeConfig> for Network {
 impl NetSnapshot<TypeConfig> for Network {
     type SnapshotData = SnapshotFiles;
 
-    /// Sends the snapshot. This network owns the directory, and removes it afterwards, even after a failure.
+    /// Sends the snapshot. This takes ownership of the directory and removes it afterwards, even after a failure.
     async fn full_snapshot(
         &mut self,
         vote: Vote,

@@ -38,7 +38,7 @@ impl RollbackGuard {
         self.acknowledged.as_ref().filter(|known| known.leader == vote.leader_id).map(|known| known.last)
     }
 
-    /// Records that the peer acknowledged everything up to `last` to this node as the leader of `vote`.
+    /// Records that the peer acknowledged everything up to `last` while this node was the leader under `vote`.
     pub(super) fn record_stored(&mut self, vote: &Vote, last: LogId) {
         match &mut self.acknowledged {
             Some(known) if known.leader == vote.leader_id => known.last = known.last.max(last),
@@ -48,7 +48,7 @@ impl RollbackGuard {
     }
 
     /// Records that the peer does not have `missing`. `known` is what the peer was known to have when the request was
-    /// sent. If the peer has lost any of that, it is marked as reverted; returns true the first time this happens.
+    /// sent. If the peer has lost any of that, it is marked as reverted. Returns true the first time this happens.
     pub(super) fn record_missing(&mut self, known: Option<LogId>, missing: LogId) -> bool {
         let reverted = known.is_some_and(|known| missing <= known);
         let first_time = reverted && !self.reverted;

@@ -73,7 +73,7 @@ pub(super) struct ServerState<I> {
     rejection_logged: Mutex<Option<Instant>>,
 }
 
-/// Serves peers until `stop` becomes true or its sender is gone; returns when the last connection has ended.
+/// Serves peers until `stop` becomes true or its sender is dropped. Returns when the last connection has ended.
 pub async fn serve<I: RequestHandler>(
     listener: TcpListener,
     options: ServeOptions<I>,

@@ -26,7 +26,7 @@ pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
 /// Time to wait for the rejection reason after the peer stops accepting data.
 const REJECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The reason why a snapshot was not installed on the peer.
+/// An error that prevented a snapshot from being installed on the peer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
     /// This node cannot read its own files.
@@ -111,7 +111,7 @@ async fn read_result(reader: &mut Reader, progress: &Notify) -> Result<SnapshotR
     }
 }
 
-/// Sends the parts of a snapshot. Each counts as progress.
+/// Sends the parts of a snapshot. Each part that is sent counts as progress.
 struct PartSender<'a> {
     writer: Writer,
     progress: &'a Notify,

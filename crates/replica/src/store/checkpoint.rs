@@ -19,7 +19,7 @@ const MAGIC: &[u8; 8] = b"qmckpt01";
 const FINISHED: &str = "checkpoint-";
 /// Name of the checkpoint that is being written.
 const UNFINISHED: &str = "unfinished-checkpoint";
-/// Marks the end of the file, where the length of a chunk would be. The number of chunks follows.
+/// Marks the end of the file. It takes the place of a chunk length, and is followed by the number of chunks.
 const END: u32 = u32::MAX;
 /// The file is synced after this many bytes: the log syncs to the same disk, and must not wait for the whole file.
 const SYNC_BYTES: usize = 8 << 20;
@@ -45,7 +45,7 @@ pub struct CheckpointWriter<'a> {
 pub struct CheckpointChunks {
     path: PathBuf,
     file: BufReader<File>,
-    /// Bytes of the file that are not read yet.
+    /// Number of bytes in the file that have not been read yet.
     left: u64,
     read: u32,
     ended: bool,

@@ -25,7 +25,7 @@ const UNREADABLE: &str = "Input/output error";
 
 /// Extension of the directory that holds the hard-linked copy, next to the database.
 const COPY_EXTENSION: &str = "check";
-/// Keeps RocksDB from flushing for the copy: each flush would add tables to merge.
+/// Prevents RocksDB from flushing when it creates the copy, because each flush would add more tables to merge.
 const NEVER_FLUSH: u64 = u64::MAX;
 
 /// A description of the damage in each damaged file, keyed by file name.
@@ -91,7 +91,7 @@ impl Checksums {
 }
 
 impl StateDb {
-    /// Verifies all files of a database that nobody has open, such as a snapshot.
+    /// Verifies all files of a database that is not open, such as a snapshot.
     ///
     /// # Errors
     /// Fails if a file is damaged or cannot be read.
@@ -105,8 +105,8 @@ impl StateDb {
         })
     }
 
-    /// Verifies about `max_bytes` of the files that end at the sequence number `from` or later. What it finds is listed
-    /// in [`StateDb::damage`].
+    /// Verifies about `max_bytes` of the files that end at the sequence number `from` or later. Any damage found is
+    /// listed in [`StateDb::damage`].
     ///
     /// # Errors
     /// Fails on an I/O error other than corruption.
@@ -160,8 +160,8 @@ impl StateDb {
         remove_copy().and(done)
     }
 
-    /// Returns true if these tables can be read. The damage may also be in a later table that RocksDB looks at on the
-    /// way.
+    /// Returns true if these tables can be read. A failure may also be caused by a later table that RocksDB accesses
+    /// during the read.
     pub(super) fn is_intact(&self, checksums: &Checksums, run: &Run) -> Result<bool, StoreError> {
         match checksums.read_tables(run) {
             Ok(()) => {

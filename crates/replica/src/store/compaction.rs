@@ -16,9 +16,9 @@ use super::tables::{Run, runs};
 
 /// A table of at least this size is not merged further.
 const FULL_BYTES: u64 = 16 << 20;
-/// A merge adds no further tables once it has this many bytes, so that it finishes within a second.
+/// No further tables are added to a merge once it has this many bytes, so that it finishes within a second.
 const MERGE_BYTES: u64 = 2 * FULL_BYTES;
-/// Maximum number of tables in one merge. Only data written by 0.2 or earlier reaches it.
+/// Maximum number of tables in one merge. Only data written by 0.2 or earlier reaches this limit.
 const MAX_MERGE_TABLES: usize = 4_096;
 /// The newest tables are merged when there are this many.
 const NEWEST_TABLES: usize = 32;
@@ -77,7 +77,7 @@ impl StateDb {
     }
 }
 
-/// Returns the merges that are due among the runs of one retention, oldest first.
+/// Returns the merges that are due among the runs of one retention class, oldest first.
 fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     let stays = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
     let mut merges = Vec::new();
@@ -95,8 +95,9 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
         merges.extend(joined(&runs[start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
         (start, bytes) = (at + 1, 0);
     }
-    // More tables will follow. A table that is larger than all later ones together waits, so that its size at least
-    // doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees space.
+    // More tables will follow. A table that is larger than all later ones together is not merged yet, so that its size
+    // at least doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees
+    // space.
     let mut newest = &runs[start..];
     while let [oldest, later @ ..] = newest
         && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)
@@ -108,8 +109,8 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     merges
 }
 
-/// Returns smaller merges to try if there is no space for a due one. Both kinds free space: tables overlap where rows
-/// were dropped, and each new table takes at least one disk block.
+/// Returns smaller merges to try if there is no space for a merge that is due. Both kinds free space: tables overlap
+/// where rows were dropped, and each new table takes at least one disk block.
 fn smaller(runs: &[Run]) -> impl Iterator<Item = Run> {
     let newest = runs.last_chunk::<NEWEST_TABLES>().filter(|newest| newest.iter().all(|run| run.is_new));
     runs.iter().filter(|run| run.files.len() > 1).cloned().chain(newest.and_then(|newest| joined(newest)))

@@ -9,7 +9,7 @@ use super::record_block::RecordBlock;
 use super::state_db::{Retention, StateDb, row_key};
 
 impl StateDb {
-    /// Drops the rows of one retention from `first` to `last`, both included, by deleting whole files where possible.
+    /// Drops the rows of one retention class in `first..=last`, by deleting whole files where possible.
     /// [`StateDb::compact`] frees the rest of their space. The named values are set in the same write.
     ///
     /// # Errors
@@ -30,8 +30,8 @@ impl StateDb {
         }
         let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
         {
-            // Block appends, so that the deletion gets its own table. With new rows in it, that table would overlap all
-            // others.
+            // Block appends, so that the deletion gets its own table. If that table also contained new rows, it would
+            // overlap all others.
             let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
             self.flush()?;
             self.write(batch)?;
@@ -42,8 +42,8 @@ impl StateDb {
         self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("delete files of", &error))
     }
 
-    /// Returns a batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks
-    /// stay.
+    /// Returns a batch that deletes the rows of one retention class from `first` to `last`. Other rows in the same
+    /// blocks are kept.
     pub(super) fn deletion(&self, retention: Retention, first: u64, last: u64) -> Result<WriteBatch, StoreError> {
         let mut batch = WriteBatch::default();
         let after_last = last.saturating_add(1);

@@ -38,7 +38,7 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     rename(&new, path)
 }
 
-/// Renames a file or directory whose content is synced, and syncs the new name.
+/// Renames a file or directory whose contents are already synced, and syncs the new directory entry.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -60,7 +60,7 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Syncs a file that another program wrote, and its directory entry. `cp`, `install` and most editors do not sync, so a
-/// power cut in the next half minute would leave the file empty.
+/// power failure within about 30 seconds would leave the file empty.
 ///
 /// A failure is only logged, because the file is still usable. Pipes and devices are skipped.
 pub fn sync_foreign(path: &Path) {

@@ -3,14 +3,15 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Instructions for replacing a node that lost acknowledged data. They name commands, so that no manual is needed.
+/// Instructions for replacing a node that lost acknowledged data. They include the commands, so that the operator does
+/// not need the manual.
 pub const REPLACE: &str = "to replace this node, move its data directory aside, run `quartermaster cluster prepare \
     --replace HOST`, and start the node with the new prepared file";
 
 /// A storage error: what is wrong, where, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// Data that must exist is missing. It is not created here.
+    /// Data that must exist is missing. It is never created implicitly.
     #[error(
         "{what} not found at {}; a new node is set up with `quartermaster cluster prepare` and `quartermaster serve \
              --prepared`; if the data was lost, the node must be replaced: {}", path.display(), REPLACE
@@ -36,7 +37,7 @@ pub enum StoreError {
         what: &'static str,
         /// The location of the data.
         path: PathBuf,
-        /// The error text of RocksDB.
+        /// The error message from RocksDB.
         detail: String,
     },
     /// The stored data is corrupt.

@@ -30,7 +30,8 @@ pub struct LogDb {
     dir: PathBuf,
 }
 
-/// A batch of writes. The entries are written atomically, and so are the values, but not both together.
+/// A batch of writes. The entries are written atomically, and so are the values, but the batch as a whole is not
+/// atomic.
 #[derive(Default)]
 pub struct LogBatch {
     entries: WriteBatch,
@@ -110,8 +111,8 @@ impl LogDb {
         &self.dir
     }
 
-    /// Writes a batch, which can be read at once. Its values are durable after the next [`LogDb::sync`], its entries
-    /// after the next [`LogDb::flush`]. If the process ends before the flush, the entries are lost.
+    /// Writes a batch, which is immediately visible to readers. Its values are durable after the next [`LogDb::sync`],
+    /// its entries after the next [`LogDb::flush`]. If the process ends before the flush, the entries are lost.
     ///
     /// # Errors
     /// Fails if the write fails.

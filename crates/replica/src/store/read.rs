@@ -10,7 +10,7 @@ impl StateDb {
     /// Like [`StateDb::range`], but returns only audit rows.
     ///
     /// # Errors
-    /// Fails if one cannot be read.
+    /// Fails if a row cannot be read.
     pub fn audit_range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let items = self.items(Retention::Audit, after.saturating_add(1), ReadOptions::default());
         let rows = items.filter_map(|item| self.rows(Retention::Audit, item).map(|mut rows| rows.pop()).transpose());
@@ -38,7 +38,7 @@ impl StateDb {
     /// the first one. With `audit_only`, bulk rows are not even read.
     ///
     /// # Errors
-    /// Fails if one cannot be read.
+    /// Fails if a row cannot be read.
     pub fn newest_before(
         &self,
         before: u64,
@@ -52,7 +52,7 @@ impl StateDb {
         merge(audit, bulk, |audit, bulk| audit > bulk, limit, max_bytes)
     }
 
-    /// Returns the rows of one retention before `before`, newest first.
+    /// Returns the rows of one retention class before `before`, newest first.
     fn walk_back<'a>(
         &'a self,
         retention: Retention,
@@ -65,7 +65,7 @@ impl StateDb {
             options
         };
         let last = row_key(retention, before.saturating_sub(1));
-        // A block of bulk rows has the key of its last row, so the block after `last` may begin before it.
+        // A block of bulk rows has the key of its last row, so the block after `last` may contain earlier rows.
         let has_next = retention == Retention::Bulk && before > 1;
         let next = has_next.then(|| self.items(retention, before, options()).next()).flatten();
         let earlier =

@@ -3,7 +3,8 @@
 
 use super::state_db::{Retention, StoredRow};
 
-/// A block of at least this many bytes is full: about 50 small reports. To read one row, the whole block is read.
+/// A block is full once it has this many bytes (about 50 small reports). Reading one row requires reading its whole
+/// block.
 const FULL_BYTES: usize = 16 << 10;
 
 /// A block that is being filled.

@@ -45,7 +45,7 @@ impl StateDb {
         if whole <= space.free || tables.retention == Retention::Audit {
             return whole;
         }
-        // Dropped rows are not written again, and this merge is what frees their room.
+        // Dropped rows are not rewritten, so they need no space. This merge is what frees their space.
         let first = self.items(Retention::Bulk, tables.first, ReadOptions::default()).next();
         let first = first.map_or(u64::MAX, |item| item.ok().and_then(|(key, _)| self.seq_of(&key).ok()).unwrap_or(0));
         with_spare(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)), space)
@@ -73,7 +73,7 @@ impl StateDb {
     }
 }
 
-/// Returns the free space needed to write a table of about this size, with 10 % added because the size is an estimate.
+/// Returns the free space needed to write a table of about this size, with 10% added because the size is an estimate.
 fn with_spare(bytes: u64, space: Space) -> u64 {
     bytes + bytes / 10 + SPARE_BYTES.min(space.total / 16)
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// A sync time that makes syncs hang until another time is set.
+/// A sync time that makes syncs hang until a different sync time is set.
 pub(crate) const HANGS: Duration = Duration::from_secs(86_400);
 
 static SYNC_TIMES: Mutex<BTreeMap<PathBuf, Duration>> = Mutex::new(BTreeMap::new());

@@ -40,9 +40,9 @@ pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 /// The retention class of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retention {
-    /// Audit rows: forever.
+    /// Audit rows, which are kept forever.
     Audit,
-    /// Bulk rows: until their day is dropped ([`StateDb::drop_range`]).
+    /// Bulk rows, which are kept until their day is dropped ([`StateDb::drop_range`]).
     Bulk,
 }
 
@@ -89,7 +89,8 @@ pub struct StateDb {
     dir: PathBuf,
     /// True once rows have been written since the database was opened.
     has_appended: AtomicBool,
-    /// Held while finished checkpoints are named, removed or linked, so that a snapshot contains all that it lists.
+    /// Held while finished checkpoints are renamed, removed or linked, so that a snapshot contains every checkpoint
+    /// that it lists.
     pub(super) checkpoint_names: Mutex<()>,
     /// Held while tables are merged or deleted.
     pub(super) compacting: Mutex<()>,
@@ -193,7 +194,7 @@ impl StateDb {
     }
 
     /// Writes rows, and then the named values. They are durable after the next [`StateDb::flush`]. A crash may leave
-    /// some of the rows without the values that say how far they go; the caller writes these rows again.
+    /// some of the rows without the values that record where the rows end; the caller then rewrites those rows.
     ///
     /// # Errors
     /// Fails if the write fails.
@@ -208,13 +209,14 @@ impl StateDb {
             && !self.has_appended.swap(true, Ordering::Relaxed)
             && self.items(Retention::Bulk, first.seq, ReadOptions::default()).next().is_some()
         {
-            // Rows that a crash left are in other blocks than the same rows written now, and would be there twice.
+            // Delete any rows left over from a crash first. They may be grouped into different blocks than the rows
+            // written now, and would then be stored twice.
             self.write(self.deletion(Retention::Bulk, first.seq, u64::MAX)?)?;
         }
         self.put(rows, meta)
     }
 
-    /// Like [`StateDb::append`], for rows of which none is stored yet.
+    /// Like [`StateDb::append`], but none of the rows may be stored already.
     pub(super) fn put<'a>(
         &self,
         rows: impl Iterator<Item = Row<'a>>,
@@ -253,7 +255,7 @@ impl StateDb {
         block.take(|last, bytes| to.put_cf(self.family(retention), row_key(retention, last), bytes));
     }
 
-    /// Makes durable everything that was written before this call.
+    /// Makes all earlier writes durable.
     ///
     /// # Errors
     /// Fails if the flush fails.
@@ -287,7 +289,7 @@ impl StateDb {
     /// but always the first one.
     ///
     /// # Errors
-    /// Fails if one cannot be read.
+    /// Fails if a row cannot be read.
     pub fn range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
         let view = self.db.snapshot();
@@ -325,8 +327,8 @@ impl StateDb {
         Checkpoint::all(&self.dir)
     }
 
-    /// Flushes, and copies the database to a new directory. The copy uses hard links, so it is cheap at any size. It is
-    /// a database of its own.
+    /// Flushes, and copies the database to a new directory. The copy uses hard links, so it is cheap at any size. It
+    /// can be opened as an independent database.
     ///
     /// # Errors
     /// Fails if the directory exists already, or the copy fails.
@@ -351,8 +353,8 @@ impl StateDb {
         Walk { db: self, retention, first, items: self.items(retention, first, options), rows: Vec::new().into_iter() }
     }
 
-    /// Returns the stored keys and values of one retention, beginning with the one that holds the first row from
-    /// `first` on.
+    /// Returns the stored keys and values of one retention class, starting with the value that holds the first row at
+    /// or after `first`.
     pub(super) fn items(&self, retention: Retention, first: u64, mut options: ReadOptions) -> DBIterator<'_> {
         options.set_iterate_upper_bound(vec![retention.tag() + 1]);
         let from = row_key(retention, first);
@@ -410,7 +412,7 @@ impl StateDb {
 /// A key and its value.
 pub(super) type Item = <DBIterator<'static> as Iterator>::Item;
 
-/// The rows of one retention, in order.
+/// The rows of one retention class, in order.
 struct Walk<'a> {
     db: &'a StateDb,
     retention: Retention,

@@ -4,8 +4,8 @@ use rocksdb::{DB, LiveFile};
 
 use super::state_db::Retention;
 
-/// Tables of one retention whose keys overlap each other, but no other table. Usually that is one table. RocksDB can
-/// read or compact them without touching any other file.
+/// A group of tables in one retention class whose key ranges overlap each other but no other table's. A run usually
+/// consists of a single table. RocksDB can read or compact them without touching any other file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Run {
     pub retention: Retention,
@@ -33,7 +33,7 @@ impl Run {
         }
     }
 
-    /// Adds a run that does not begin before this one.
+    /// Merges `next` into this run. `next` must not begin before this run.
     pub(super) fn extend(&mut self, next: &Run) {
         self.last = self.last.max(next.last);
         self.files.extend_from_slice(&next.files);

@@ -2,7 +2,7 @@
 
 use rocksdb::{BlockBasedOptions, ColumnFamily, DB, DBCompressionType, DBRecoveryMode, LogLevel, Options};
 
-/// Size of one memtable. It is small, because a start after a crash reads it again.
+/// Size of one memtable. It is small, because its contents must be reread during crash recovery.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// Maximum number of memtables waiting for a flush before writers are stalled.
 const MAX_WRITE_BUFFERS: i32 = 4;
@@ -15,11 +15,11 @@ const TEXT_LOGS: usize = 2;
 /// RocksDB's manifest is rewritten at this size, or at six times the size of a fresh one. Each flush appends to it, and
 /// by default it grows to 1 GB.
 const MANIFEST_BYTES: usize = 256 << 10;
-/// Open files of one database: far below the usual limit of 1,024 for a process.
+/// Maximum number of open files per database. This is far below the usual per-process limit of 1,024.
 const MAX_OPEN_FILES: i32 = 256;
-/// Bits per key in a table's Bloom filter: 1 % false positives.
+/// Bits per key in a table's Bloom filter, which gives a false positive rate of 1%.
 const FILTER_BITS: f64 = 10.0;
-/// Threads of one database that flush and compact. They are few, because a node shares its cores with its clients.
+/// Number of flush and compaction threads per database. It is low because a node shares its cores with its clients.
 const BACKGROUND_JOBS: i32 = 2;
 /// RocksDB's default number of levels.
 const LEVELS: usize = 7;
@@ -33,9 +33,9 @@ pub struct Sizes {
     pub files: u64,
     /// Bytes of the memtables.
     pub memory: u64,
-    /// Bytes that wait for compaction.
+    /// Bytes that are waiting for compaction.
     pub compaction: u64,
-    /// 1 while RocksDB stops writes.
+    /// 1 while RocksDB has stopped writes, otherwise 0.
     pub stopped: u64,
 }
 
@@ -76,7 +76,7 @@ fn common(create: bool) -> Options {
     options
 }
 
-/// Options of the `log` database. A damaged record in RocksDB's write-ahead log is refused. A tail that is cut off is
+/// Options of the `log` database. A damaged record in RocksDB's write-ahead log is an error. A truncated tail is
 /// accepted here, because recovery compares the database with our own write-ahead log.
 pub(super) fn log(create: bool) -> Options {
     let mut options = common(create);
@@ -93,14 +93,14 @@ pub(super) fn state(create: bool) -> Options {
     let mut options = common(create);
     options.set_atomic_flush(true);
     options.create_missing_column_families(true);
-    // With compression, a report takes 22 bytes instead of 67, for 2 % of the CPU.
+    // With compression, a report takes 22 bytes instead of 67, at a cost of 2% of CPU time.
     options.set_compression_type(DBCompressionType::Lz4);
     // RocksDB would preallocate as much as a merge reads, even if most of that is dropped, and so could briefly fill
     // the disk. The rocksdb crate has no setter for this option.
     options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
 }
 
-/// Options of the column families of rows, which only [`super::StateDb::compact`] compacts.
+/// Options of the column families that hold rows. They are only compacted by [`super::StateDb::compact`].
 pub(super) fn rows(create: bool) -> Options {
     let mut options = state(create);
     options.set_disable_auto_compactions(true);

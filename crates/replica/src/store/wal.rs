@@ -68,7 +68,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// The production shape. The file holds twice as much as the log does when it is purged (see `FlushPolicy`).
+    /// The production shape. The file holds twice the size at which the log is purged (see `FlushPolicy`).
     pub const USUAL: Self = Self { segment_bytes: 4 << 20, segments: 64 };
     /// A shape that tests can fill quickly.
     #[cfg(test)]
@@ -360,7 +360,7 @@ fn folder(path: &Path) -> &Path {
 }
 
 /// Drops the file from the page cache. The kernel caches a large read as one piece, and would then scan megabytes for
-/// each sync of a few pages, which costs about 10 of its 50 µs.
+/// each sync of a few pages, which accounts for about 10 µs of a 50 µs sync.
 #[cfg(target_os = "linux")]
 fn uncache(file: &File) -> io::Result<()> {
     Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
@@ -405,9 +405,11 @@ fn unframe(mark: Mark, pages: &[u8]) -> Option<(u64, &[u8])> {
 #[derive(Default)]
 struct SegmentScan {
     offset: u64,
-    /// LSN of the first record. It and those up to `last` are complete and follow one another from the segment's start.
+    /// LSN of the first record. All records from `first` to `last` are complete, and contiguous from the start of the
+    /// segment.
     first: u64,
-    /// LSN of the last of these records. What follows is from an earlier use of the segment, or half written.
+    /// LSN of the last of these records. Any data after it is left over from an earlier use of the segment, or half
+    /// written.
     last: u64,
     /// Total size of these records.
     used: usize,

@@ -11,11 +11,11 @@ const HANGS_AFTER: Duration = Duration::from_secs(2);
 /// The health that a node reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeHealth {
-    /// True if a majority confirms the node's leader and commits, and the node is not busy.
+    /// True if a majority confirms the node's leader, entries are being committed, and the node is not busy.
     pub takes_writes: bool,
     /// The peers that respond to the node.
     pub reaches: BTreeSet<u64>,
-    /// The average duration of recent syncs; `None` before the first.
+    /// The average duration of recent syncs; `None` if there has been no sync yet.
     pub sync: Option<Duration>,
     /// Elapsed time of the sync in progress.
     pub pending_sync: Duration,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The phase of a node. Health checks work in every phase; other requests only while the node is serving.
+/// The phase of a node. Health checks work in every phase; other requests are only handled while the node is serving.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Phase {
     /// The node is checking and opening its data.

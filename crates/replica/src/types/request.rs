@@ -16,7 +16,8 @@ pub enum Consistency {
     Stale,
 }
 
-/// The reason why this node could not serve a request. It is never recorded; the caller may retry here or elsewhere.
+/// An error that prevented this node from serving a request. It is never recorded in the journal, and the caller may
+/// retry on this node or another one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// No leader is known, or it cannot be reached; nothing was proposed.
@@ -45,13 +46,13 @@ pub enum Unavailable {
     /// The requested membership change is not possible.
     #[error("{0}")]
     Membership(String),
-    /// The request needs newer rules than those that are active, or than a member supports.
+    /// The request requires a rules version that is not active yet, or that a member does not support.
     #[error("{0}")]
     NeedsUpgrade(String),
     /// The response must be signed, but the node has no certificate.
     #[error("this node cannot sign because it has no certificate")]
     NoCertificate,
-    /// Cluster time cannot be set, because no majority of the nodes has the same time.
+    /// Cluster time cannot be set, because no majority of the nodes agrees on the time.
     #[error("{0}")]
     ClocksDisagree(String),
 }

@@ -85,7 +85,7 @@ impl Encodable for TheirPayload {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Membership {
-    /// One set, or two while the voters change; none before a node has joined.
+    /// One set, or two during a membership change; none before a node has joined.
     voters: Vec<BTreeSet<u64>>,
     nodes: BTreeMap<u64, Member>,
 }
