@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum number of lines per [`WINDOW`]. This is far more than mistyped passwords normally cause, and limits the log
-/// to 60 MB a day.
+/// Maximum number of lines per [`WINDOW`]. This is far more than mistyped passwords normally produce, yet limits the
+/// output to 60 MB a day.
 const MAX_LINES: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Maximum length of a logged user name.
@@ -22,7 +22,7 @@ struct Window {
     failures: u32,
 }
 
-/// The log output for one failure.
+/// Describes what to log for one failed login.
 #[derive(Debug, PartialEq, Eq)]
 struct Lines {
     /// True if this failure gets its own line.
