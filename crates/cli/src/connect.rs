@@ -43,7 +43,7 @@ pub(super) struct ClientOptions {
     /// The stored login to use [default: the current one]
     #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
     context: Option<String>,
-    /// Total time to keep trying, such as 500ms, 15s or 2m
+    /// How long to keep retrying in total, such as 500ms, 15s or 2m
     #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = warnings::parse_duration, default_value = "15s")]
     timeout: Duration,
     /// Reason for the change, such as "order 4711"; it is recorded in the journal
@@ -124,7 +124,7 @@ impl ClientOptions {
                 Some(format!("check that the node is running, and that the address in {source} is correct"))
             }
             Some(Cause::Unreachable) => name.map(|name| {
-                format!("these are the nodes of context {name}: check that they are running, or see quartermaster context list")
+                format!("check that the nodes of context {name} are running; see quartermaster context list")
             }),
             Some(Cause::Untrusted) => match &self.ca {
                 Some(file) => Some(format!(
@@ -132,7 +132,9 @@ impl ClientOptions {
                     file.display()
                 )),
                 None => name.map(|name| {
-                    format!("context {name} does not have this node's CA: sign in again with quartermaster login --ca FILE")
+                    format!(
+                        "context {name} does not have this node's CA: sign in again with quartermaster login --ca FILE"
+                    )
                 }),
             },
             None => None,

@@ -222,7 +222,7 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     let hint = if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
         let host = host(attempt);
         format!(
-            "the node's certificate is not valid for {host}: use a name that it lists, or renew it with \
+            "the node's certificate is not valid for {host}: connect with a name that it lists, or renew it with \
              `quartermaster cluster prepare --host {host} NODE`"
         )
     } else if find(AttemptKind::CertificateExpired).is_some() {
@@ -241,7 +241,7 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
         format!("nodes listen on port 8089 by default: try --addr https://{host}:8089")
     } else {
         let hint =
-            "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL";
+            "set --addr or QUARTERMASTER_ADDR to one or more nodes, or save them: quartermaster login --addr URL,URL";
         return (Some(Cause::Unreachable), hint.to_owned());
     };
     (None, hint)

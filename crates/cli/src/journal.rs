@@ -203,7 +203,7 @@ impl Printer<'_> {
         if records.len() < count && searched_to > 1 {
             self.context
                 .out
-                .say(&format!("searched back to record {searched_to}; continue with --before {searched_to}"));
+                .say(&format!("search stopped at record {searched_to}; continue with --before {searched_to}"));
         }
         Ok(())
     }

@@ -107,7 +107,7 @@ enum Command {
     Serve(Box<serve::Serve>),
     /// Measure and report the growth of log files, and monitor other license servers
     Agent(Box<agent::AgentCommand>),
-    /// Show the cluster's health and what needs attention
+    /// Show the cluster's health and any problems that need attention
     Status(status::Status),
     /// Create a cluster and manage its nodes
     #[command(subcommand)]

@@ -30,7 +30,7 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
     let Some((releases, borrow_ms)) = program(lesser) else {
         return Some(plain(&format!(
             "warning: license {name} is not bound to a site, so programs will reject all seats of {product}, including \
-                 those of {better_name}; remove it with {remove}"
+                 those from {better_name}; remove it with {remove}"
         )));
     };
     let missing = features(better).filter(|feature| !features(lesser).any(|other| other == *feature));
@@ -42,8 +42,8 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
     lacks.extend((borrow_ms == 0 && better_borrow_ms > 0).then(|| "borrowing".to_owned()));
     (!lacks.is_empty()).then(|| {
         plain(&format!(
-            "warning: unlike {better_name}, license {name} does not cover {}. This restricts any program that gets a \
-             seat of {product} from that license. Ask the vendor for matching terms, or run {remove}",
+            "warning: unlike {better_name}, license {name} does not cover {}. This restriction applies to any program \
+             that gets a {product} seat from that license. Ask the vendor for matching terms, or run {remove}",
             lacks.join(" or ")
         ))
     })

@@ -22,7 +22,7 @@ pub(super) fn summary(license: &License) -> String {
 fn grants(license: &License) -> Vec<String> {
     let parts: Vec<String> = license.terms.iter().filter_map(grant).collect();
     if parts.is_empty() {
-        vec![format!("a license of format {}, type {}", license.format, license.kind)]
+        vec![format!("a license in {} format, of type {}", license.format, license.kind)]
     } else {
         parts
     }
@@ -60,7 +60,7 @@ fn grant(term: &Term) -> Option<String> {
         Term::Features { features } if !features.is_empty() => {
             format!("features {}", format_cell(features, Kind::Plain))
         }
-        Term::Issue { number, .. } => format!("issue {number}"),
+        Term::Issue { number, .. } => format!("revision {number}"),
         Term::Program { sites, releases_until, grace_ms, borrow_ms } => {
             let sites: Vec<String> = sites.iter().map(|site| format_cell(site, Kind::Short)).collect();
             let mut parts = vec![format!("at site {}", sites.join(" or "))];

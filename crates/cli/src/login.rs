@@ -50,7 +50,7 @@ pub(super) enum ContextCommand {
         /// Context name
         name: String,
     },
-    /// Delete a context; its token stays valid unless you log out first
+    /// Delete a context without revoking its token; run `logout` first to revoke it
     #[command(visible_alias = "rm")]
     Delete {
         /// Context name

@@ -21,7 +21,7 @@ pub(super) enum MessageCommand {
     /// List current messages
     #[command(visible_alias = "ls")]
     List {
-        /// Only list messages of this severity: INFO (can still be fixed today), WARN or ERROR
+        /// Only list messages of this severity: INFO (the problem can still be fixed today), WARN or ERROR
         #[arg(long)]
         severity: Option<String>,
         /// Only list messages of this category

@@ -57,9 +57,13 @@ pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Pat
     })?;
     let checked = match (data_dir, found.and_then(|found| found.digest)) {
         (Some(_), Some(_)) => "all retained records, recomputed from their contents",
-        (Some(_), None) => "audit records, recomputed from their contents; that day's usage records were deleted",
+        (Some(_), None) => {
+            "audit records, recomputed from their contents; the checkpoint day's usage records were deleted"
+        }
         (None, Some(_)) => "audit records and the stored digest, as reported by the responding node",
-        (None, None) => "audit records, as reported by the responding node; that day's usage records were deleted",
+        (None, None) => {
+            "audit records, as reported by the responding node; the checkpoint day's usage records were deleted"
+        }
     };
     let output = json!({
         "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,

@@ -18,7 +18,7 @@ const MIN_TOKEN_CHARS: usize = 40;
 pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
     // The usual "file not found" error would print the token.
     if path.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.len() > MIN_TOKEN_CHARS) && !path.exists() {
-        return Err(Failure::usage(format!("the name of the {what} file looks like a token"))
+        return Err(Failure::usage(format!("the path given for the {what} file looks like a token"))
             .hint("write the token to a file and pass that file's path"));
     }
     let text = files::read_text(path, MAX_SECRET_BYTES)?;

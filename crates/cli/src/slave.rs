@@ -69,7 +69,7 @@ pub(super) enum SlaveCommand {
         /// Slave GUID or label
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
-        /// Forget all slaves that have not reported for this long, such as 7d
+        /// Remove all slaves that have not reported for this long, such as 7d
         #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "guid")]
         silent_for: Option<Duration>,
         /// Skip the confirmation prompt

@@ -41,7 +41,7 @@ pub(super) enum SourceCommand {
         /// Source name
         name: String,
     },
-    /// Show a source's meters by day: the peak of a gauge, or a lower bound on usage
+    /// Show the daily values of a source's meters: the peak for a gauge, otherwise a lower bound on usage
     History {
         /// Source name
         name: String,
@@ -154,7 +154,7 @@ impl SourceCommand {
             }
             SourceCommand::Check { name, config } => check(context, AgentSettings::read(&config)?, name).await,
             SourceCommand::Forget { name, yes } => {
-                context.client.confirm(&format!("forget source {name} and its history?"), yes)?;
+                context.client.confirm(&format!("remove source {name} and its history?"), yes)?;
                 client()?.forget_source(&name).await?;
                 context.out.say(&format!("forgot source {name}"));
                 Ok(())

@@ -49,7 +49,7 @@ pub(super) struct Create {
     /// Lifetime of the token, such as 12h or 90d
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     ttl: Option<Duration>,
-    /// Prevent the token from creating tokens, passwords, users and tickets; it can still take seats
+    /// Do not allow the token to set passwords or create tokens, users or tickets; it can still take seats
     #[arg(long)]
     restricted: bool,
     /// Account that owns the token [default: yours]

@@ -51,7 +51,7 @@ pub(super) struct ReportArgs {
     /// GUID of the reporting slave
     #[arg(long, value_name = "GUID", requires = "bytes")]
     slave: Option<String>,
-    /// Sequence number of the report, which increases within an epoch
+    /// Sequence number of the report; must increase within an epoch
     #[arg(long, required_unless_present_any = ["report_id", "file"])]
     sequence: Option<u64>,
     /// Epoch of the sequence numbers; use a new epoch whenever the numbering restarts
@@ -63,7 +63,7 @@ pub(super) struct ReportArgs {
     /// Pool to charge the usage to
     #[arg(long)]
     pool: Option<String>,
-    /// Time of the usage, in RFC 3339 [default: now]
+    /// Time of the usage, in RFC 3339 format [default: now]
     #[arg(long)]
     time: Option<String>,
     /// Amount of data, such as 120MB

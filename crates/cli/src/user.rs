@@ -54,7 +54,7 @@ pub(super) enum UserCommand {
         /// Only allow usage reports for this slave (GUID or label)
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
-        /// Only allow reports for this source; usage reports then require --slave
+        /// Only allow reports about this source; the user can then report usage only if --slave is also set
         #[arg(long, value_name = "NAME")]
         source: Option<String>,
         /// File with the password, or - for standard input [default: prompt]
@@ -83,7 +83,7 @@ pub(super) enum UserCommand {
         /// Allow usage reports for any slave
         #[arg(long)]
         any_slave: bool,
-        /// Only allow reports for this source; usage reports then require --slave
+        /// Only allow reports about this source; the user can then report usage only if --slave is also set
         #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
         source: Option<String>,
         /// Remove the restriction to one source
@@ -112,7 +112,7 @@ pub(super) enum UserCommand {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Show a user's permissions, or all permissions, with their names in each vendor's API
+    /// Show a user's permissions, or all permissions, along with each vendor's name for them
     Rights {
         /// User name
         name: Option<String>,

@@ -268,7 +268,7 @@ struct Login {
 
 /// Writes the request that ends the session just begun, with that session's token.
 fn logout_request(request: &mut Vec<u8>, plan: &Plan, response: &[u8]) -> Result<(), BenchError> {
-    let broken = |error: serde_json::Error| BenchError::new("the response to a login", error);
+    let broken = |error: serde_json::Error| BenchError::new("invalid seat response", error);
     let Login { seat, token } = serde_json::from_slice(response).map_err(broken)?;
     let path = Work::Seat.target().1;
     let (_, host) = authority(&plan.url)?;

@@ -41,7 +41,7 @@ pub(crate) struct Cert {
     /// Create a new CA in this directory instead of issuing certificates; its ca.pem also contains the old CA
     #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca"])]
     new_ca: Option<PathBuf>,
-    /// Remove older CAs from ca.pem in --operator-dir instead of issuing certificates
+    /// Remove the old CAs from ca.pem in --operator-dir, instead of issuing certificates
     #[arg(long, conflicts_with_all = ["data_dir", "node"])]
     forget_old_ca: bool,
 }

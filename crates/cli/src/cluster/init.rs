@@ -35,7 +35,7 @@ pub(crate) struct Init {
     /// The cluster's name
     #[arg(long)]
     name: String,
-    /// Time zone in which the license day ends at midnight, such as Europe/Berlin
+    /// Time zone, such as Europe/Berlin; each license day ends at midnight in this zone
     #[arg(long, default_value = "UTC")]
     zone: String,
     /// The first node's name

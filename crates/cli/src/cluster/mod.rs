@@ -60,7 +60,7 @@ pub(super) enum ClusterCommand {
     Cert(cert::Cert),
     /// Create a single-node cluster from a backup (offline)
     Restore(restore::Restore),
-    /// Recover from one surviving disk when the majority is permanently lost (offline)
+    /// Recover from one surviving disk when a majority of the nodes is permanently lost (offline)
     Rescue(rescue::Rescue),
     /// Show the cluster and its members; exits with 5 if the cluster is not healthy
     Status,

@@ -66,7 +66,7 @@ pub(crate) struct Prepare {
     /// Additional host name for every API certificate, such as a load balancer's; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Port of the nodes' API
+    /// Port on which the nodes serve the API
     #[arg(long, value_name = "PORT", default_value_t = 8089)]
     api_port: u16,
     /// Port for connections between nodes

@@ -33,7 +33,7 @@ pub(crate) struct Rescue {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// Treat this member as gone even though something responds at its address; may be given several times
+    /// Treat this member as lost even though something responds at its address; may be given several times
     #[arg(long, value_name = "NODE")]
     gone: Vec<String>,
     /// Revoke all tokens and logins
@@ -90,13 +90,13 @@ impl Rescue {
         }
         let (seq, time) = (state.heads.seq, state.now);
         context.out.say(&format!(
-            "{} has records up to {seq}, written at {time}. Writes acknowledged after that may be lost. If another disk \
-             also survived, rescue the one with more records",
+            "{} has records up to {seq}, the last of which was written at {time}. Later writes may be lost, even if \
+             they were acknowledged. If another disk also survived, rescue the one with more records",
             self.data_dir.display()
         ));
         warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
         let question =
-            format!("create a new cluster from {} alone? The other nodes must never be restarted", file.name);
+            format!("create a new cluster from only node {}? The other nodes must never be restarted", file.name);
         context.client.confirm(&question, self.yes)?;
 
         let cluster = uuid::Uuid::new_v4().to_string();

@@ -58,7 +58,7 @@ impl ResetAdmin {
         if let Some(data_dir) = &self.data_dir {
             let trusted = NodeIdentity::load(&data_dir.join("identity"))?.ca;
             request.verify(&trusted).map_err(|_not_signed| {
-                Failure::refused("the node no longer trusts this CA: use the newest operator directory")
+                Failure::refused("the node no longer trusts this CA: use the latest operator directory")
             })?;
         }
         request.write(&path)?;

@@ -88,7 +88,7 @@ impl Restore {
         ));
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             context.out.say(&format!(
-                "the old cluster's node {old} is still responding: stop it, unless this restore is a test"
+                "node {old} of the old cluster is still responding: stop it, unless this restore is a test"
             ));
         }
         warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
@@ -160,8 +160,8 @@ impl Restore {
 pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
     if days_old >= MAX_LATE_DAYS as u64 {
         context.out.say(&format!(
-            "warning: the data is {days_old} days old. Agents resend only the usage of today and the previous \
-             {MAX_LATE_DAYS} days; any other usage since then is lost"
+            "warning: the data is {days_old} days old. Agents resend usage only for today and the previous \
+             {MAX_LATE_DAYS} days; older usage that is missing from the data is lost"
         ));
     }
 }

@@ -40,7 +40,7 @@ impl Upgrade {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         if self.finalize {
-            let question = "activate the newest rules? Older versions cannot use this cluster's data afterwards";
+            let question = "activate the latest rules? Older versions cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
             let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), &client).await?;
             return context.out.either(&cluster.json, || format!("rules version {} is now active\n", cluster.rules));

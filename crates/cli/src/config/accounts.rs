@@ -274,7 +274,7 @@ fn check_roles(goal: Goal<'_>, [key, name]: [&str; 2], roles: Option<&Names>) ->
     match roles.into_iter().flatten().find(|role| !goal.keeps_role(role)) {
         Some(role) => Err(fault(
             &[key, name, "roles", role],
-            format!("{name} has the role {role}, which would not exist afterwards"),
+            format!("{name} has the role {role}, which would not exist after applying the file"),
         )),
         None => Ok(()),
     }

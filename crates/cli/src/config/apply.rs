@@ -88,7 +88,7 @@ impl Apply {
         let (count, deletions) = (steps.len(), steps.iter().filter(|step| step.action == Action::Delete).count());
         plan.warnings.iter().for_each(|warning| warnings::warn(warning));
         if self.check && count > 0 {
-            let differs = format!("the cluster differs from the file by {}", counted(count as u64, "step"));
+            let differs = format!("the cluster differs from the file: {} pending", counted(count as u64, "step"));
             return Err(
                 Failure::new(Exit::Differs, differs).hint("run the command without --check to apply the changes")
             );
@@ -131,7 +131,7 @@ impl Apply {
         let named = super::step::fields(wanted);
         let mut kinds = self.prune.iter().map(|kind| print::format_cell(kind, print::Kind::Plain));
         kinds.find(|kind| !named.contains_key(kind)).map_or(Ok(()), |kind| {
-            let hint = format!("to delete all of them, add an empty table [{kind}]");
+            let hint = format!("to delete all objects of this kind, add an empty [{kind}] section");
             Err(Failure::usage(format!("--prune {kind}: the file has no [{kind}] section")).hint(hint))
         })
     }
@@ -241,7 +241,7 @@ impl Progress {
         self.bar.finish_and_clear();
         let left = self.all - self.done;
         print::say(&format!(
-            "stopped at \"{}\": {} done, {left} left; run the command again to continue",
+            "stopped at \"{}\": {} completed, {left} remaining; run the command again to continue",
             step.title(),
             self.done
         ));

@@ -157,7 +157,7 @@ fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
         if let Some(other) = pool.is_max().then(|| max.insert(pool.stack(), name)).flatten() {
             return Err(fault(
                 &["pools", name, "quota"],
-                format!("pool {other} also has a quota of MAX: change it in the file, or prune it"),
+                format!("pool {other} also has a quota of MAX: edit or prune that pool"),
             ));
         }
     }
@@ -196,7 +196,7 @@ fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
                 name::check_name("slave", slave).map_err(refused(&at))?;
             }
             if let Some(other) = named.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name) {
-                return Err(fault(&at, format!("pool {other} also lists {slave}: change it in the file, or prune it")));
+                return Err(fault(&at, format!("pool {other} also lists {slave}: edit or prune that pool")));
             }
         }
     }

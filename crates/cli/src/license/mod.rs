@@ -78,7 +78,7 @@ pub(super) enum LicenseCommand {
         files: Vec<PathBuf>,
         #[command(flatten)]
         replay: Replay,
-        /// Replay as if the new license replaced this installed one
+        /// With --replay, simulate replacing this installed license with the new one
         #[arg(long, value_name = "ID", requires = "replay")]
         instead_of: Option<String>,
     },
@@ -108,7 +108,7 @@ pub(super) enum LicenseCommand {
     },
     /// Remove a license and prevent it from ever being installed again
     Revoke {
-        /// License label or ID; the full ID if the license is not installed
+        /// License label or ID; use the full ID if the license is not installed
         id: String,
         /// Also revoke all other revisions in the license's series
         #[arg(long)]
@@ -296,7 +296,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());
     let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
     if is_foreign {
-        output["signature"] = format!("not signed by any of the given keys: the document names {}", verdict.key).into();
+        output["signature"] = format!("not signed by any of the given keys: the stated key is {}", verdict.key).into();
         output["verdict"] = "license is not valid with the given keys".into();
     }
     const HEAD: [Field; 5] = [

@@ -114,7 +114,7 @@ pub(super) enum SeatCommand {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Get a proof that a vendor's licenses cover your seat
+    /// Get a signed proof that your seat is covered by a vendor's licenses
     Proof {
         /// Session id, user name or client name
         id: String,
@@ -251,7 +251,7 @@ impl SeatCommand {
                 let request = Request::beat_session(id, &BeatRequest::default());
                 let seat = as_holder(context, &client, request).await?.json()?;
                 if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
-                    print::say(&format!("warning: the licenses do not cover {seats} of the held seats of this type"));
+                    print::say(&format!("warning: held seats of this type exceed the licensed number by {seats}"));
                 }
                 out.one(&seat, &SESSION)
             }
@@ -310,7 +310,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     let seat_type = client.send(request).await?.json()?;
     if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
         print::say(&format!(
-            "warning: {principal} not found; the reserved seats stay unused until you create it or reserve 0 seats"
+            "warning: {principal} not found; the seats stay unused until you create it or remove the reservation"
         ));
     }
     context.out.one(&seat_type, &TYPE)

@@ -109,9 +109,7 @@ fn invalid(why: impl std::fmt::Display) -> Failure {
 /// Writes the proof to `file`, if there is one, and prints the rest of the response.
 pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Option<&Path>) -> Result<(), Failure> {
     if response.shortened {
-        context
-            .out
-            .say("warning: the seat is borrowed for less time than requested, because no license covers the rest");
+        context.out.say("warning: the borrowing period was shortened, because no license covers all of it");
     }
     let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
         return context.out.one(&response.json, &SESSION);

@@ -20,13 +20,13 @@ pub(super) struct SeatOptions {
     /// Number of workers [default: 1 if the type has workers, or the type's fixed number]
     #[arg(long)]
     workers: Option<u64>,
-    /// Fail instead of taking a seat with fewer workers
+    /// Fail instead of accepting a seat with fewer workers than requested
     #[arg(long)]
     refuse: bool,
     /// How long to wait if no seat is free, such as 10m
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     wait: Option<Duration>,
-    /// Name to identify this client, such as a host name or a job id
+    /// Name that identifies this client, such as a host name or a job id
     #[arg(long, default_value = "")]
     client: String,
 }

@@ -14,7 +14,7 @@ use crate::{Context, Failure, key};
 /// The values that a vendor would otherwise compile into the program.
 #[derive(Debug, Args)]
 pub(super) struct Vendor {
-    /// Accept only licenses signed by this vendor's public key; can be repeated
+    /// Accept only licenses that can be verified with this vendor's public key; can be repeated
     #[arg(long, value_name = "FILE", requires = "released")]
     issuer: Vec<PathBuf>,
     /// Release date of this version of the program, such as 2027-03-01 (requires --issuer)

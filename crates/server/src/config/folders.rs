@@ -12,7 +12,7 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
         }
     }
     let Some(folder) = &config.backup_folder else { return Ok(()) };
-    // The folder need not exist yet: a share that is mounted late should fail backups, not prevent the node's start.
+    // The folder need not exist yet: if a share is mounted late, backups should fail, but the node should still start.
     if real(folder).starts_with(real(&config.data_dir)) {
         let folder = folder.display();
         return Err(invalid(format!("backup_folder {folder} is inside the data directory, and would be lost with it")));

@@ -1,7 +1,7 @@
 //! A node's configuration. Flags override the environment, which overrides the file, which overrides the defaults.
 //!
-//! Each field of `Settings` defines one setting: its doc comment is the help text of `quartermaster serve`, and its
-//! name is the key in the file and, in upper case with the prefix `QUARTERMASTER_`, the environment variable.
+//! Each field of `Settings` defines one setting. Its doc comment is the help text of `quartermaster serve`, and its
+//! name is the key in the file. The environment variable is that name in upper case, prefixed with `QUARTERMASTER_`.
 
 mod folders;
 mod network;
@@ -42,7 +42,7 @@ pub enum ConfigError {
     UnknownKey {
         /// The file.
         path: PathBuf,
-        /// The key's line, from 1.
+        /// The key's line number, starting at 1.
         line: usize,
         /// The key.
         key: String,
@@ -71,10 +71,10 @@ pub struct Settings {
     /// Address for connections from other nodes [default: 127.0.0.1:8090]
     #[arg(long, env = "QUARTERMASTER_PEER_LISTEN", value_name = "IP:PORT")]
     pub peer_listen: Option<SocketAddr>,
-    /// Another address to try for a node, such as 2=10.0.0.12:8090; may be given several times
+    /// Alternative address at which to reach a node, such as 2=10.0.0.12:8090; may be given several times
     #[arg(long, env = "QUARTERMASTER_PEER_ADDRESS", value_name = "ID=HOST:PORT", value_delimiter = ',')]
     pub peer_address: Option<Vec<String>>,
-    /// Address for metrics and health checks without credentials [default: 127.0.0.1:8091]
+    /// Address for unauthenticated metrics and health checks [default: 127.0.0.1:8091]
     #[arg(long, env = "QUARTERMASTER_METRICS_LISTEN", value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
     /// Serve the API without TLS; on loopback addresses only
@@ -85,10 +85,10 @@ pub struct Settings {
     #[arg(long, env = "QUARTERMASTER_PLAIN_PEERS", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub plain_peers: Option<bool>,
-    /// The API's certificate chain in PEM, instead of the one in the data directory
+    /// PEM file with the API's certificate chain, to use instead of the one in the data directory
     #[arg(long, env = "QUARTERMASTER_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// The private key of --tls-cert in PEM
+    /// PEM file with the private key for --tls-cert
     #[arg(long, env = "QUARTERMASTER_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
     /// This node's file from `cluster prepare`. An empty data directory is set up from it, and renewed certificates
@@ -101,8 +101,8 @@ pub struct Settings {
     /// Directory for scheduled backups (see `settings set --backup-every`) [default: no backups on this node]
     #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
     pub backup_folder: Option<PathBuf>,
-    /// When the disk is nearly full, drop the oldest usage records before their retention ends; otherwise a full disk
-    /// stops the node [default: true]
+    /// When the disk is nearly full, delete the oldest usage records before their retention period ends; otherwise a
+    /// full disk stops the node [default: true]
     #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub drop_when_full: Option<bool>,
@@ -182,7 +182,7 @@ pub struct NodeConfig {
     pub connections_per_address: usize,
     /// Proxies whose `X-Forwarded-For` header names the client.
     pub trusted_proxy: Vec<Network>,
-    /// Number of threads that handle requests; 0 uses the replica's thread, `None` depends on the number of cores.
+    /// Number of request threads. With 0, the replica's thread is used; with `None`, the core count decides.
     pub request_threads: Option<usize>,
     /// How long a request may wait for the cluster.
     pub request_timeout: Duration,

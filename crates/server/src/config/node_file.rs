@@ -17,12 +17,12 @@ pub struct NodeFile {
     pub node: u64,
     /// The node's display name.
     pub name: String,
-    /// Host and port where its peers reach it.
+    /// The host and port at which other nodes reach this node.
     pub peer: String,
-    /// URL where clients reach it.
+    /// The URL at which clients reach this node.
     pub api: String,
-    /// The cluster's rules version, if it is newer than the first release's. That release refuses to start if the file
-    /// has an unknown key, and prints the key's name, which explains what is missing.
+    /// The cluster's rules version, if it is newer than that of the first release. That release rejects unknown keys
+    /// and prints their names, so the name of this field serves as its error message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_a_quartermaster_that_knows_rules: Option<u32>,
 }
@@ -36,7 +36,7 @@ impl NodeFile {
     pub const JOIN_BEGUN: &str = "join-begun";
     /// Marks a data directory that `cluster restore` is filling.
     pub const RESTORE_BEGUN: &str = "restore-begun";
-    /// Each marker with the operation that writes it. If [`NodeFile::NAME`] is missing, a retry starts from scratch.
+    /// The markers and the operations that write them. If [`NodeFile::NAME`] is missing, a retry starts from scratch.
     pub const BEGUN: [(&str, &str); 3] = [
         (NodeFile::INIT_BEGUN, "`cluster init`"),
         (NodeFile::JOIN_BEGUN, "`cluster join`"),

@@ -1,4 +1,4 @@
-//! Timeouts for connections: clients that stop reading, and idle connections.
+//! Timeouts for idle connections and for clients that stop reading.
 
 use std::io;
 use std::pin::Pin;

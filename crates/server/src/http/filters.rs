@@ -1,7 +1,7 @@
 //! Dispatches each request to the health checks, the metrics, the console or a dialect.
 //!
-//! The last filter accepts every request, so warp's own rejections never reach a client and each error has the format
-//! of its dialect.
+//! The last filter accepts every request, so warp's own rejections never reach a client, and every error is returned
+//! in the format of the requested dialect.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -24,8 +24,8 @@ use warp::{Filter, Rejection, Reply as _};
 use super::client_address::client_address;
 use super::{ServerState, Serves, health, metrics_endpoint};
 
-/// Maximum share of the request timeout that reading the body may take. A slow sender then gets a clear error that
-/// says nothing was changed, instead of a timeout with an unknown outcome.
+/// Maximum fraction of the request timeout that may be spent reading the body. A slow sender then gets a clear error
+/// that says nothing was changed, instead of a timeout with an unknown outcome.
 const MAX_BODY_SHARE: f32 = 0.9;
 
 /// Connection details that the listener adds to each request's extensions.

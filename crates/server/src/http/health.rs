@@ -44,7 +44,7 @@ pub struct Check {
     pub name: &'static str,
     /// True if the check passed.
     pub ok: bool,
-    /// The reason for a failure, or the current status.
+    /// The cause of the failure, or the current status if the check passed.
     pub detail: String,
 }
 

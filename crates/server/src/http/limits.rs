@@ -81,7 +81,7 @@ struct Connections {
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// A guard that counts as one connection until it is dropped.
+/// A guard that occupies one connection slot until it is dropped.
 pub struct ConnectionSlot {
     limiter: ConnectionLimiter,
     address: IpAddr,

@@ -44,8 +44,8 @@ const MAX_DISCARDED_BYTES: u64 = 64 << 10;
 const PLAIN_HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of open streams on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 100;
-/// The idle timeout of an HTTP/2 connection, as a multiple of the timeout for a request's head. On HTTP/1 the two
-/// timeouts are equal, because the wait for the next request counts toward the head's timeout.
+/// The idle timeout of an HTTP/2 connection, as a multiple of the request head timeout. On HTTP/1 the two timeouts are
+/// equal, because the wait for the next request counts toward the head timeout.
 const IDLE_FACTOR: u32 = 12;
 
 /// A running listener.
@@ -130,7 +130,7 @@ async fn accept(accepting: Accepting, listener: TcpListener) {
     }
 }
 
-/// Waits until the listener must stop, or its [`Listener`] was dropped.
+/// Waits until the listener is told to stop or the [`Listener`] handle is dropped.
 async fn stop_requested(stopping: &mut watch::Receiver<bool>) {
     if stopping.wait_for(|stop| *stop).await.is_err() {
         tracing::debug!("a listener was dropped without being stopped");
@@ -245,7 +245,7 @@ where
     let requests = Arc::clone(&idle);
     let head = limits.head;
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
-        // On HTTP/1, idle time counts toward the next head's timeout. An HTTP/2 connection may be idle for longer.
+        // On HTTP/1, idle time counts toward the next request's head timeout. HTTP/2 may be idle for longer.
         let idle_timeout = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
         let running = requests.begin(idle_timeout);
         let is_head = request.method() == Method::HEAD;
@@ -265,7 +265,7 @@ where
     let connection =
         protocol.serve_connection(TokioIo::new(StallLimited::new(stream, limits.stall, Arc::clone(&idle))), service);
     tokio::pin!(connection);
-    // These events are rare; `FuturesUnordered` polls each only when it is woken.
+    // These events are rare, so use `FuturesUnordered`, which polls a future only after it has been woken.
     let mut ends = FuturesUnordered::from_iter([
         sleep(limits.age).map(|()| End::Graceful).boxed(),
         stop_requested(&mut stopping).map(|()| End::Graceful).boxed(),

@@ -88,7 +88,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
-            // Start every counter at zero: `rate` would miss the first report if the series only appeared with it.
+            // Start every counter at zero: if a series only appeared with the first report, `rate` would miss it.
             let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
             for pool in state.pools.by_name.values().take(MAX_SERIES) {
                 reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
@@ -190,7 +190,7 @@ fn licenses(text: &mut Exposition, state: &State) {
     );
 }
 
-/// Exports the capacity that is lost when each license expires, and the limits that are exceeded.
+/// Exports how much capacity will be lost when each license expires, and by how much each limit is exceeded.
 fn shortfalls(text: &mut Exposition, state: &State) {
     let (coverage, mut covered, mut lost) = (Coverage::new(state), Vec::new(), Vec::new());
     for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
@@ -295,8 +295,8 @@ fn slaves(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SLAVES, series.map(|(state, count)| (vec![state], value(count))));
 }
 
-/// All possible results of a checkout. Each seat type starts with a zero series for each of them; otherwise an alert
-/// would miss the first occurrence.
+/// All possible results of a checkout. Every seat type exports a series for each result, starting at zero; otherwise
+/// an alert would miss the first occurrence.
 const CHECKOUTS: [(&str, &str); 6] = [
     ("granted", "ok"),
     ("denied", "no_seats"),

@@ -35,7 +35,7 @@ use crate::config::Network;
 pub enum Serves {
     /// The dialects, the console, health checks, and metrics for users with the `read_metrics` permission.
     Api,
-    /// Health checks and metrics without credentials, for a loopback address or a protected network.
+    /// Unauthenticated health checks and metrics, intended for a loopback address or a protected network.
     Metrics,
 }
 
@@ -45,14 +45,14 @@ pub struct ServerState {
     pub context: Arc<Context>,
     console: Console,
     pub health: Health,
-    /// The recorded metrics; `None` if the process records none (in tests).
+    /// The metrics recorder, or `None` if the process does not record metrics (in tests).
     pub recorder: Option<Recorder>,
     pub limits: Limits,
     /// The connection limiter. All API listeners share it, so that `extra_listen` does not multiply the limits.
     connections: ConnectionLimiter,
     /// Proxies whose `X-Forwarded-For` header names the client.
     trusted_proxies: Vec<Network>,
-    /// The number of requests in flight. The gauge is kept here because each request updates it twice.
+    /// The number of requests in flight. The gauge's handle is cached here, because each request updates it twice.
     in_flight: Gauge,
     seat_releases: Arc<SeatReleases>,
     stopping: AtomicBool,

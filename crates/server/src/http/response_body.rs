@@ -1,4 +1,4 @@
-//! Response bodies for hyper. A request counts as running until hyper has taken its whole body.
+//! Response bodies for hyper. A request counts as running until hyper has consumed the whole response body.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,7 +10,7 @@ use super::connection::Running;
 /// A response body that keeps its connection from counting as idle.
 pub(super) struct ResponseBody<B> {
     body: B,
-    /// A guard that marks the request as finished. It is released when the body ends or is dropped.
+    /// A guard that marks the request as finished when released, which happens when the body ends or is dropped.
     running: Option<Running>,
 }
 

@@ -12,7 +12,7 @@ use quartermaster_replica::metrics;
 
 const CAUSES: [&str; 3] = ["returned", "lease_ended", "taken_away"];
 
-/// Sessions that ended, by day, seat type and cause.
+/// The number of ended sessions, by day, seat type and cause.
 type Sums = BTreeMap<(Day, Name), [u64; CAUSES.len()]>;
 
 /// The totals from the previous scrape, or `None` before the first scrape.

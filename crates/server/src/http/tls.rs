@@ -1,4 +1,4 @@
-//! TLS for clients, with a certificate that can be replaced while the node runs.
+//! TLS for client connections, with a certificate that can be replaced while the node runs.
 
 use std::io;
 use std::path::Path;
@@ -20,12 +20,12 @@ pub enum TlsError {
     /// A file cannot be read or is not valid PEM.
     #[error("{file}: {what}")]
     File { file: String, what: String },
-    /// The certificate and the key are unsuitable or do not match.
+    /// The certificate or the key is invalid, or they do not match.
     #[error("invalid certificate or key: {0}")]
     Pair(#[from] rustls::Error),
 }
 
-/// The TLS configuration for clients.
+/// The TLS configuration for client connections.
 #[derive(Clone)]
 pub struct Tls {
     config: Arc<RwLock<Arc<rustls::ServerConfig>>>,

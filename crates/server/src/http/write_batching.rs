@@ -16,7 +16,7 @@ use tokio::task::coop::consume_budget;
 /// Maximum number of queued bytes per connection. Larger responses take longer to produce, so they are sent
 /// immediately.
 const MAX_QUEUED_BYTES: usize = 4 << 10;
-/// Minimum number of queued connections for which waking the helper thread pays off.
+/// Minimum number of queued connections at which it is worth waking the helper thread.
 const MIN_QUEUE_FOR_HELPER: usize = 16;
 
 /// A queue of connections with unsent bytes.
@@ -80,7 +80,7 @@ struct Writer {
     unsent: Vec<u8>,
     /// True if the connection is in the queue.
     queued: bool,
-    /// Wakes the connection's task, which sends what the write batcher could not.
+    /// Wakes the connection's task, which sends any bytes that the write batcher could not send.
     owner: Option<Waker>,
 }
 

@@ -18,12 +18,12 @@ use tokio::time::{Instant, sleep};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Time after which the rules are upgraded without absent members, which cannot be removed without an administrator.
+/// How long to wait before upgrading the rules without absent members. Only an administrator could remove them.
 const MAX_ABSENCE: Duration = Duration::from_secs(300);
 /// The client name that the journal records.
 const CLIENT: &str = "quartermaster cluster reset-admin";
 
-/// Proposes the request in `data_dir`, if there is one, until the cluster has decided it. Then removes the file.
+/// Proposes the reset request in `data_dir`, if any, retrying until it is accepted or refused. Then removes the file.
 pub(super) async fn run(replica: Replica, data_dir: PathBuf) {
     let path = data_dir.join(AdminReset::FILE);
     if !path.exists() {

@@ -24,7 +24,7 @@ use quartermaster_replica::identity::CurrentSigner;
 use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
 use tokio::time::{Instant, sleep};
 
-/// Interval between checks whether a backup is due.
+/// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between the turns of two nodes, in milliseconds. It gives a node time to learn that another one has started.
 const TURN_MS: u64 = 15_000;
@@ -78,7 +78,7 @@ impl Backups {
         }
     }
 
-    /// Marks a backup that a crash of this node interrupted as failed, so that other nodes need not wait for it.
+    /// If this node crashed during a backup, marks that backup as failed, so that other nodes need not wait for it.
     async fn end_interrupted(&self) {
         let Ok(view) = self.replica.view(Consistency::Linearizable, Instant::now() + ATTEMPT_TIMEOUT).await else {
             return;
@@ -109,7 +109,7 @@ impl Backups {
         let head = Head::new(&view.state, self.node);
         let began = view.state.now;
         let keep = view.state.backups.keep as usize;
-        // While a view is held, every part of the state that changes has to be copied.
+        // Release the view early: while it is held, every part of the state that changes has to be copied.
         drop(view);
         let made = self.save(head, keep).await;
         self.end(began, made).await;
@@ -194,11 +194,11 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     Some(due.plus_ms(TURN_MS * turn.max(is_last) as u64))
 }
 
-/// Verifies a backup in a child process, so that the memory for a second state is freed afterwards.
+/// Verifies a backup in a child process, so that the memory for the second copy of the state is freed afterwards.
 fn check(file: &Path, ca: &Path) -> io::Result<()> {
     let mut verify = Process::new(std::env::current_exe()?);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
-    // Avoid /tmp unless TMPDIR asks for it: it may be in memory, or on the same disk as the node's data.
+    // Avoid /tmp unless TMPDIR points to it: it may be in memory, or on the same disk as the node's data.
     verify.env("TMPDIR", std::env::var_os("TMPDIR").unwrap_or_else(|| file.with_file_name("").into()));
     let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
     if done.status.success() {
@@ -225,7 +225,7 @@ fn clear_parts(folder: &Path, prefix: &str) -> io::Result<()> {
     own_files(folder, &format!(".{prefix}"), ".check")?.iter().try_for_each(fs::remove_dir_all)
 }
 
-/// Keeps the `keep` backups with the newest records. The dates in their names may come from a wrong clock.
+/// Keeps the `keep` backups with the latest records. The dates in file names are ignored, as a clock may be wrong.
 fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
     let mut files = Vec::new();
     for path in own_files(folder, prefix, ".backup")? {

@@ -19,7 +19,7 @@ use super::NodeError;
 use crate::config::NodeConfig;
 use crate::http::tls::Tls;
 
-/// Number of days before a certificate expires at which the warnings start.
+/// Warnings start this many days before a certificate expires.
 const WARN_DAYS: i64 = 30;
 /// Interval between warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
@@ -29,7 +29,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const ADOPTED: &str = "prepared.sha256";
 /// Renewal instructions for certificates from the cluster's CA.
 const RENEW: &str =
-    "with `quartermaster cluster prepare HOST` or `quartermaster cluster cert`, see docs/operations.md#certificates";
+    "with `quartermaster cluster prepare HOST` or `quartermaster cluster cert`; see docs/operations.md#certificates";
 
 /// An error that keeps the node from using new certificates. The old ones stay in use.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ enum ReloadError {
     OtherNode { found: u64, own: u64 },
     #[error("the file is for node {node} of cluster {cluster}, and can only be used with an empty disk")]
     OtherPreparedNode { node: u64, cluster: String },
-    #[error("the certificates are from an older CA than the one in use: use the newest operator directory")]
+    #[error("the certificates are from an older CA than the one in use: use the latest operator directory")]
     OlderCa,
 }
 

@@ -19,7 +19,7 @@ use super::NodeError;
 use crate::http::waiting::serve_each;
 
 const EMPTY: &[u8] = b"quartermaster-empty";
-/// Timeout for the name lookup, and again for the handshake.
+/// Timeout that applies separately to the name lookup and to the handshake.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Tells other nodes that this one is empty, until the future is dropped. Sets `called` if a running member connects.

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 /// Update interval; scrapes typically happen every 15 seconds.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Number of rounds between measurements of the data directory, which are more expensive.
+/// Number of updates between measurements of the data directory's size, which are relatively expensive.
 const DISK_ROUNDS: u32 = 15;
 
 /// Updates the metrics until the task is aborted.

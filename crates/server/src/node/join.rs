@@ -9,7 +9,7 @@ use quartermaster_replica::peers::{Local, Peers, Security};
 use quartermaster_replica::types::Member;
 use tokio::time::Instant;
 
-/// Timeout of one attempt to join: the member has to write an entry and change the membership.
+/// Timeout for one attempt to join, during which the leader has to write a log entry and change the membership.
 const JOIN_ATTEMPT: Duration = Duration::from_secs(10);
 
 /// An error from [`join`].

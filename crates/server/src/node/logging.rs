@@ -153,7 +153,7 @@ fn directives(filter: &str) -> (String, Vec<String>) {
     (if parts.is_empty() { "info".to_owned() } else { parts.join(",") }, unknown)
 }
 
-/// Rewrites a directive for an old module path. It becomes several if some submodules have moved elsewhere.
+/// Rewrites a directive that uses an old module path. Returns several directives if submodules have moved elsewhere.
 fn resolve_aliases(directive: String) -> Vec<String> {
     let (old, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
     let new = resolve_alias(old.to_owned());

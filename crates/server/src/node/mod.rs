@@ -58,7 +58,7 @@ use crate::http::{ServerState, Serves};
 pub(crate) const LOCK_FILE: &str = "lock";
 /// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
 /// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
-/// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
+/// that steal work from each other, took 10% to 28% more CPU per request and had a lower throughput.
 const FEW_CORES: usize = 2;
 /// Maximum default number of request threads.
 const MAX_REQUEST_THREADS: usize = 8;
@@ -74,7 +74,7 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
 }
 
 /// Recomputes both hash chains of a stopped node's journal. `seen` is called with the number of records read so far and
-/// their total number.
+/// the total number of records.
 ///
 /// # Errors
 /// Fails if the node is running, a record cannot be read, or a chain does not match.
@@ -93,8 +93,8 @@ pub fn run(config: NodeConfig) -> Result<(), NodeError> {
     run_forming(&config, None::<std::future::Ready<_>>)
 }
 
-/// Like [`run`], but first awaits `form`, if given, to fill the locked data directory. The node then promotes itself
-/// to a voter.
+/// Like [`run`], but if `form` is given, first awaits it to populate the locked data directory. In that case, the node
+/// then promotes itself to a voter.
 pub(crate) fn run_forming<E: From<NodeError>>(
     config: &NodeConfig,
     form: Option<impl Future<Output = Result<(), E>>>,

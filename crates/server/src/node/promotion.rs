@@ -49,8 +49,8 @@ async fn promote(replica: &Replica, file: &NodeFile, prepared: Option<&Prepared>
     Ok(())
 }
 
-/// Creates the tickets for the prepared node ids. They share one secret, and a surplus ticket is harmless, because a
-/// ticket admits only the node whose certificate has its id.
+/// Creates the tickets for the prepared node ids. All tickets share one secret. An extra ticket is harmless, because a
+/// ticket only admits the node whose certificate contains the ticket's node id.
 async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Result<(), Unavailable> {
     let hash = sha256(&[founder.ticket.secret.reveal().as_bytes()]);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms: MAX_TICKET_MS }));
@@ -58,7 +58,7 @@ async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Res
     let next = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
     for _ in founder.others().filter(|other| other.id >= next) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
-            // This happens until the new cluster has adopted the newest rules.
+            // This happens until the new cluster has adopted the latest rules.
             return Err(Unavailable::NotServing(format!("cannot create a ticket yet: {refusal:?}")));
         }
     }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use quartermaster_api::api::Context;
 use tokio::time::Instant;
 
-/// Interval between records. A token's use is written at most once an hour, so most intervals write nothing.
+/// How often token use is recorded. Each token is recorded at most once an hour, so most intervals write nothing.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Timeout for the final record when the node stops.
+/// Timeout for recording token use one last time when the node stops.
 const FINAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs until the task is aborted.

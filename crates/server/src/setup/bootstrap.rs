@@ -23,8 +23,8 @@ use crate::node::{self, JoinError, empty};
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Timeout for one attempt to join.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time that the first node listens before it creates a cluster. Members of an existing cluster would connect to it
-/// within this time.
+/// How long the first node listens before it creates a cluster. If a cluster already existed, its members would connect
+/// to the node within this time.
 const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
 /// Runs the node, after setting up its data directory from `file` if the directory is empty.
@@ -122,8 +122,8 @@ async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinErro
     node::join(&ticket, address, false, Instant::now() + JOIN_TIMEOUT).await
 }
 
-/// Checks that it is safe to create the cluster. An unreachable node means waiting, because it may hold the data of an
-/// existing cluster.
+/// Checks that it is safe to create the cluster. If another node is unreachable, this node must wait, because the other
+/// one may hold the data of an existing cluster.
 async fn check_may_create(
     prepared: &Prepared,
     bootstrap: &Bootstrap,
@@ -132,7 +132,7 @@ async fn check_may_create(
 ) -> Result<(), JoinError> {
     if wall_clock().timestamp() > bootstrap.until {
         return Err(JoinError::Refused(
-            "the prepared file is over a week old; if the cluster was never created, prepare it again".to_owned(),
+            "the prepared file is over a week old; if the cluster was never created, prepare a new file".to_owned(),
         ));
     }
     for other in prepared.others() {

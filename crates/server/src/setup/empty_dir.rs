@@ -46,8 +46,8 @@ impl EmptyDir {
         Ok(EmptyDir { dir: dir.to_owned(), _lock: lock })
     }
 
-    /// Runs `write`, which must write `node.toml` last. Meanwhile, `note` is kept in `marker`, one of
-    /// [`NodeFile::BEGUN`].
+    /// Runs `write`, which must write `node.toml` last. While it runs, `note` is stored in the file `marker`, which is
+    /// one of [`NodeFile::BEGUN`].
     pub fn fill<T, E: From<SetupError>>(
         self,
         marker: &str,

@@ -33,7 +33,7 @@ const IGNORED_FILES: [&str; 3] = [FORMING, node::LOCK_FILE, dirs::LOST_AND_FOUND
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Timeout for joining with one ticket.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Lifetime of a ticket. It is short, so that the tickets of failed attempts do not reach the cluster's limit.
+/// Lifetime of a ticket. It is short, so that tickets from failed attempts do not exhaust the cluster's ticket limit.
 const TICKET_TTL: Duration = Duration::from_secs(60);
 
 /// The flags of `serve --form`.
@@ -53,7 +53,7 @@ pub struct Form {
     /// The new cluster's name
     #[arg(long, value_name = "NAME", default_value = "quartermaster", requires = "form")]
     cluster_name: String,
-    /// The time zone whose midnight ends the new cluster's license day
+    /// Time zone of the new cluster; each license day ends at midnight in this zone
     #[arg(long, default_value = "UTC", requires = "form")]
     zone: String,
 }
@@ -109,8 +109,8 @@ fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, SetupEr
     Ok(members)
 }
 
-/// Returns the files that an interrupted attempt left in a data directory. Fails if it has files but no such attempt
-/// was made, because the caller deletes them.
+/// Returns the files that an interrupted attempt left in a data directory. Fails if the directory has files that are
+/// not from such an attempt, because the caller deletes the returned files.
 pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, SetupError> {
     let mut left = entries(data_dir)?;
     left.retain(|path| !IGNORED_FILES.iter().any(|name| path.ends_with(name)));
@@ -270,7 +270,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Joins under a new id, after the nodes before it in the list.
+    /// Joins under a new id, once the nodes that precede this one in `--expect` have joined.
     async fn join(&self) -> Result<(), Halt> {
         if !self.setup.operator().exists() {
             return Err(Halt::Wait(format!("there is no CA in {}", self.setup.operator().display())));

@@ -65,7 +65,7 @@ impl SharedDir {
         remove(&self.waiting(name))
     }
 
-    /// Forgets a node that the cluster has removed.
+    /// Removes the marker for a node that is no longer a member.
     pub(super) fn forget(&self, name: &str) -> Result<(), SetupError> {
         remove(&self.formed(name))
     }
@@ -87,7 +87,7 @@ impl SharedDir {
         dirs::sync(&self.0)
     }
 
-    /// Writes a random password, unless the operator has put one here.
+    /// Writes a random password, unless the operator has provided one.
     pub(super) fn make_password(&self) -> Result<(), SetupError> {
         if !self.password_file().exists() {
             dirs::write_private(&self.password_file(), &format!("{}\n", random_hex(PASSWORD_BYTES)?))?;

@@ -12,7 +12,7 @@ use super::{SetupError, certify};
 /// Number of random bytes in a ticket's secret.
 pub const SECRET_BYTES: usize = 32;
 
-/// The cluster's half of a ticket. The caller should revoke it if [`Grant::into_ticket`] fails.
+/// The part of a ticket that the cluster provides. The caller should revoke it if [`Grant::into_ticket`] fails.
 pub struct Grant {
     pub granted: types::Ticket,
     secret: String,

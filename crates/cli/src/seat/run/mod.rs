@@ -83,7 +83,7 @@ pub(crate) struct Run {
     name: Vec<String>,
     #[command(flatten)]
     options: SeatOptions,
-    /// How long to keep running after a lease could not be renewed; a disconnected job may then overlap with another
+    /// How long to keep running after a lease could not be renewed; another job may get the same seat in the meantime
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "issuer")]
     grace: Option<Duration>,
     /// What to do when a seat is lost
