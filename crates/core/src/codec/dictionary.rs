@@ -26,7 +26,7 @@ const NUMBER_BITS: u32 = 7;
 /// Set in a byte when more bytes of the number follow.
 const CONTINUATION: u8 = 1 << NUMBER_BITS;
 
-/// A string that may occur repeatedly. A decoded string carries its dictionary index, which lets callers avoid
+/// A string that may occur repeatedly. Once decoded, it carries its dictionary index, which lets callers avoid
 /// hashing the same string twice.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CodedText<'a> {

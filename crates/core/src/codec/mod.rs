@@ -1,4 +1,4 @@
-//! The binary encoding of values that are stored or sent. No other module uses bincode directly.
+//! The binary encoding of values on disk and on the wire. No other module uses bincode directly.
 //!
 //! Every encoded value starts with a format number. Decoding uses bounded memory and must consume the whole input.
 

@@ -46,11 +46,11 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
-/// The format number of a chunk since rules version 6. The encoding is unchanged, but the new number makes version 0.1
+/// The format number of a chunk since rules version 6. The encoding is unchanged, but the new number makes release 0.1
 /// reject the chunk. That release does not check the rules version when it loads a checkpoint or snapshot, and would
-/// otherwise continue under its old rules.
+/// otherwise keep running with outdated rules.
 const UPGRADED_FORMAT: u8 = 2;
-/// Maximum number of entries in one chunk. For slaves, that is about a megabyte.
+/// Maximum number of entries in one chunk. A full chunk of slaves is about a megabyte.
 const MAX_ENTRIES_PER_CHUNK: usize = 4_096;
 
 /// One chunk of a checkpoint. New variants go at the end.
@@ -73,7 +73,7 @@ enum Chunk {
     SeatDays(Vec<(Day, Name, SeatDay)>),
     /// User groups and their roles.
     UserGroups(Vec<(Name, Set<Name>)>),
-    /// User groups and their members.
+    /// User group memberships.
     Members(Vec<(Name, Name)>),
     /// Account licenses.
     AccountLicenses(Vec<(LicenseId, AccountLicense)>),
@@ -88,22 +88,22 @@ enum Chunk {
     LockOuts(Vec<(Name, Name, Begun)>),
     /// The time at which each user was last unlocked.
     Unlocked(Vec<(Name, u64)>),
-    /// Ids of the administrator resets that were executed.
+    /// Ids of the administrator resets that have already been performed.
     AdminResets(Vec<Hash>),
     /// [`State::times_set`]. Omitted if it is 0.
     TimesSet(u32),
-    /// Omitted if there is neither a schedule nor a backup.
+    /// The backup schedule and recent backup results. Omitted if there are none.
     Backups(Box<Backups>),
     Ancestors(Vec<Ancestor>),
-    /// Licenses that were removed after they expired on the current day.
+    /// Licenses that expired today and have since been removed.
     RemovedToday(Vec<Arc<License>>),
     /// The quotas of a day that still accepts late reports.
     LateQuotas(Day, Arc<DayQuotas>),
-    /// The day on which each deleted pool was deleted.
+    /// Deleted pools, each with the day of its deletion.
     DeletedPools(Vec<(PoolUid, Day)>),
     /// Borrow proofs that are still valid after their seats have ended.
     Proofs(Vec<((Name, u64), Moment)>),
-    /// The most recent outage during which there were active leases.
+    /// The most recent outage that affected active leases.
     Outage(Outage),
     /// Sessions and queue entries whose leases were extended after an outage.
     Silent(Vec<u64>),
@@ -117,7 +117,7 @@ enum Chunk {
     FairUse(Vec<fair_use::Entry>),
     /// Users, and the sources that they are bound to.
     UserSources(Vec<(Name, Name)>),
-    /// The licenses that cover each session, since rules version 8.
+    /// The licenses assigned to each session (since rules version 8).
     Covers(Vec<cover::Entry>),
 }
 
@@ -208,8 +208,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 
-/// Returns the chunks that describe removed licenses, past quotas and deleted pools, which are still needed to account
-/// for recent days. There are none before rules version 7.
+/// Returns the chunks for removed licenses, past quotas and deleted pools, all of which are needed to compute the
+/// usage and quotas of recent days. These chunks do not exist before rules version 7.
 fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
     let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
@@ -467,7 +467,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
 
 /// Loads a slave, and rebuilds the indexes derived from it.
 fn put_slave(state: &mut State, mut slave: Arc<Slave>) {
-    // If the label equals the GUID, share one allocation between them, as the original state did.
+    // If the label equals the GUID, share one allocation between them, as was the case before the checkpoint.
     if slave.label == slave.id {
         let id = slave.id.clone();
         Arc::make_mut(&mut slave).label = id;

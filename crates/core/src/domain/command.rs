@@ -53,13 +53,13 @@ pub struct IdempotencyKey {
 /// A command and the actor that requested it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
-    /// The unique id, which lets the accepting node propose the intent again without it being executed twice.
+    /// The unique id, which lets the accepting node retry the proposal without the intent being executed twice.
     pub id: IntentId,
     pub actor: Actor,
     /// The client's idempotency key, if it sent one.
     pub key: Option<IdempotencyKey>,
     pub command: Command,
-    /// The origin and reason of the request. It is encoded after the other fields, and only since rules version 6.
+    /// The request's origin and stated reason. Encoded after the other fields, and only since rules version 6.
     #[serde(skip)]
     pub origin: Option<Box<Origin>>,
 }
@@ -71,7 +71,7 @@ pub enum Command {
     InitCluster(super::cluster::InitCluster),
     /// Changes cluster settings. Absent fields are left unchanged.
     ChangeSettings(ChangeSettings),
-    /// Adopts a rules version using the mechanism of the first release. Newer versions use [`Command::UpgradeRules`].
+    /// Adopts a rules version, as release 0.1 did. Later rules versions are adopted with [`Command::UpgradeRules`].
     AdoptRules {
         /// The rules version.
         rules: u32,
@@ -109,7 +109,7 @@ pub enum Command {
     },
     /// Submits usage reports from one or more slaves. The reports are counted in order.
     ReportUsage {
-        /// At most [`super::slave::MAX_REPORTS_PER_INTENT`].
+        /// The reports, of which there are at most [`super::slave::MAX_REPORTS_PER_INTENT`].
         reports: ReportBatch,
     },
     EditSlave(EditSlave),
@@ -166,8 +166,8 @@ pub enum Command {
     Backup(BackupCommand),
     /// Restores the cluster from a backup or a surviving disk, under a new cluster id.
     RestoreCluster(Box<RestoreCluster>),
-    /// Executes a command only if its target meets a condition. This and all later variants require at least rules
-    /// version 7.
+    /// Executes a command only if the object that it modifies meets a precondition. This and all later variants require
+    /// at least rules version 7.
     Conditional(Box<Conditional>),
     /// Moves slaves into a pool, and removes them from any other pools that list them.
     MoveSlaves(MoveSlaves),

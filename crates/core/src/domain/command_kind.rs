@@ -1,4 +1,4 @@
-//! The kinds of commands that records refer to, and the hash chain that each kind belongs to.
+//! The command kinds stored in records, and the hash chain that each kind belongs to.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +14,9 @@ use super::{
 /// The kind of command that produced a record. It determines the record's chain. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CommandKind {
-    /// Something expired. This kind has no command.
+    /// An expiry deadline passed. This kind has no corresponding command.
     PassTime,
-    /// A license day ended. This kind has no command.
+    /// A license day ended. This kind has no corresponding command.
     CloseDay,
     /// [`Command::InitCluster`]
     InitCluster,
@@ -76,7 +76,7 @@ pub enum CommandKind {
     RemoveNode,
     /// [`Command::Mark`]
     Mark,
-    /// A license expired. Before rules version 7, this kind was also used when a license started.
+    /// A license expired. Before rules version 7, this kind was also used when a license became valid.
     ExpireLicense,
     /// [`SeatCommand::Checkout`]
     TakeSeat,
@@ -96,7 +96,7 @@ pub enum CommandKind {
     SetSeatRules,
     /// Free seats were granted to clients in the queue.
     GrantSeats,
-    /// Leases ended.
+    /// Seat leases expired.
     ExpireSeats,
     /// [`UserCommand::PutUserGroup`]
     PutUserGroup,
@@ -130,7 +130,7 @@ pub enum CommandKind {
     Backup,
     /// [`Command::RestoreCluster`]
     RestoreCluster,
-    /// A license started.
+    /// A license reached its start date.
     StartLicense,
     /// [`NodeCommand::Update`]
     UpdateNode,
@@ -138,15 +138,15 @@ pub enum CommandKind {
     ExtendSeats,
     /// [`Command::MoveSlaves`]
     MoveSlaves,
-    /// An agent read a source and found that its licenses or limits had changed.
+    /// An agent polled a source and found that the source's licenses or limits had changed.
     DescribeSource,
-    /// An agent read a source, or reported that reading it failed.
+    /// An agent polled a source, or reported a failure to do so.
     ReadSource,
     /// A source was removed.
     ForgetSource,
     /// [`UserCommand::RecordTokenUse`]
     RecordTokenUse,
-    /// Records the number of refusals that have no audit record of their own. This kind has no command.
+    /// Counts the refusals that were not audited individually. This kind has no corresponding command.
     CountRefusals,
 }
 
@@ -155,8 +155,8 @@ pub enum CommandKind {
 pub enum Class {
     /// Records that are kept forever.
     Audit,
-    /// Records that are kept until an age or size limit is reached. They are authenticated by the head of each day's
-    /// bulk chain, which is stored in the audit chain.
+    /// Records that are kept until an age or size limit is reached. Each day's records form a separate chain, and are
+    /// authenticated by storing the head of that chain in the audit chain.
     Bulk,
 }
 

@@ -1,4 +1,4 @@
-//! Deduplication of intents that a node proposes again, and of requests with the same idempotency key.
+//! Deduplication of retried proposals, and of requests with the same idempotency key.
 //!
 //! Old entries are evicted only while a record is applied, so that a replay evicts exactly the same entries.
 
@@ -24,9 +24,9 @@ pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
 const RECENT_INTENT_MS: u64 = 15_000;
 /// Maximum number of remembered intents, including those younger than [`RECENT_INTENT_MS`].
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
-/// How long an idempotency key is remembered. Clients conventionally expect one day.
+/// How long an idempotency key is remembered. One day is the usual convention for HTTP APIs.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// Maximum number of idempotency keys per account, which take about 20 MB in total. Before rules version 8, the limit
+/// Maximum number of idempotency keys per account. This many keys take about 20 MB. Before rules version 8, the limit
 /// applied to the whole cluster.
 pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
 /// Maximum number of idempotency keys in the cluster (since rules version 8). This leaves room for other accounts when
@@ -39,7 +39,7 @@ const MAX_EVICTIONS_PER_RECORD: usize = 4;
 /// The result of looking up an intent's idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum KeyStatus {
-    /// The intent is decided as if it had no key.
+    /// The key is absent, unknown or not replayable, so the intent is decided normally.
     New,
     /// The key was used before, and the record at this position holds the reply.
     Replied { seq: u64 },
@@ -55,8 +55,8 @@ pub(super) fn reply_seq(state: &State, id: IntentId) -> Option<u64> {
 
 /// Looks up the intent's idempotency key.
 ///
-/// Two kinds of request are decided again instead of being replayed. The reply to a token request cannot be repeated,
-/// because only the token's hash is stored. A checkout may have moved from the queue to a seat in the meantime.
+/// Token requests and checkouts are decided again instead of being replayed. A token cannot be returned twice, because
+/// only its hash is stored, and a queued checkout may have been granted a seat in the meantime.
 pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
     let Some(key) = &intent.key else { return KeyStatus::New };
     let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
@@ -80,8 +80,8 @@ fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
-/// Stores a record's position as the reply for its intent and idempotency key. The entries use the state's timestamp,
-/// because a record that sets cluster time still carries the old time.
+/// Remembers that this record holds the reply for its intent and idempotency key. The new entries are dated with
+/// `state.now` rather than `record.at`, because a record that sets cluster time still carries the old time.
 pub(super) fn remember(state: &mut State, record: &Record) {
     if matches!(record.outcome, Outcome::Repeated { .. }) || record.intent == IntentId::NONE {
         return;

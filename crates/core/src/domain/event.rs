@@ -104,7 +104,7 @@ pub enum Event {
         /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// Logins by a user from one address were locked out.
+    /// A user was locked out of logging in from one address.
     LockedOut {
         /// The user name that the failed logins used.
         user: Name,
@@ -130,8 +130,8 @@ pub enum Event {
     NodeRemoved { node: u64 },
     /// Marks a position at which every node computes the digest of its state, excluding this record.
     StateMarked,
-    /// A slave's epoch had too many gaps, so the oldest gap was closed. Reports that fall into that gap will be
-    /// refused.
+    /// A slave's epoch had too many gaps in its sequence numbers, so the oldest gap was closed. Reports with those
+    /// numbers will be refused.
     GapClosed {
         slave: SlaveId,
         epoch: Name,
@@ -196,8 +196,8 @@ pub enum Event {
     Backup(BackupEvent),
     /// The cluster was restored from a backup or a surviving disk, under a new id.
     ClusterRestored(Box<RestoreCluster>),
-    /// A closed day stopped accepting late reports. Its final totals are recorded here, because the reports themselves
-    /// are eventually dropped.
+    /// A closed day stopped accepting late reports. Its final totals are recorded here, because the individual reports
+    /// are eventually deleted from the journal.
     DaySettled {
         day: Day,
         /// The day's totals, including late reports.
@@ -205,12 +205,12 @@ pub enum Event {
     },
     /// A source event.
     Source(SourceEvent),
-    /// Tokens were used shortly before this record.
+    /// Tokens were used since their use was last recorded.
     TokensUsed {
         /// The [`Token::id`] of each token.
         ids: Vec<u64>,
     },
-    /// Records how many of an account's requests were refused today without getting an audit record of their own.
+    /// The number of an account's requests that were refused today but not audited individually.
     RefusalsCounted(Box<RefusalCount>),
     /// A user's source binding was set or removed.
     UserBound { name: Name, source: Option<Name> },
@@ -235,8 +235,8 @@ pub struct ReportCounted {
     pub bytes: u64,
     /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
-    /// The rows that were counted. They are squashed if there were too many distinct ones, and the list is empty if
-    /// the report was not counted.
+    /// The rows that were counted, or an empty list if the report was not counted. If there were too many distinct
+    /// rows, they are squashed (merged by dropping the host and source).
     #[serde(deserialize_with = "super::slave::rows")]
     pub rows: Rows,
     /// The reported gauges.

@@ -26,7 +26,7 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a batch in the log.
 pub const BATCH_FORMAT: u8 = 1;
-/// The format number of a batch after cluster time was set. The stamp is followed by [`Stamp::times_set`].
+/// The format number of a batch once cluster time has been corrected. The stamp is followed by [`Stamp::times_set`].
 const SET_TIME_FORMAT: u8 = 2;
 /// The format number of the first batch after an outage, since rules version 7. Its layout is that of
 /// [`SET_TIME_FORMAT`].
@@ -34,7 +34,7 @@ const OUTAGE_FORMAT: u8 = 3;
 /// Maximum length of a recorded panic message. This is long enough to identify the rule that panicked.
 const MAX_PANIC_CHARS: usize = 200;
 
-/// A record and its stored form.
+/// A record that has been applied, in both decoded and stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
     pub record: Record,
@@ -60,8 +60,8 @@ impl Ledger {
     /// Deadlines up to `stamp` are handled first. Then the intents are decided in order, each producing one record. A
     /// final record grants free seats to waiting clients, before any later request can take them.
     ///
-    /// Intents are consumed and records are emitted a few at a time. If the caller keeps neither, their memory stays in
-    /// the CPU caches.
+    /// Intents are consumed and records are emitted a few at a time, so the working set stays in the CPU caches as long
+    /// as the caller does not retain them.
     pub fn apply(
         &mut self,
         stamp: &Stamp,
@@ -113,8 +113,8 @@ impl Ledger {
         }
     }
 
-    /// Handles all deadlines up to `stamp`. This is used for as-of queries about a time at which nothing was recorded,
-    /// such as during an outage. The journal position does not advance, and no seats are granted.
+    /// Handles all deadlines up to `stamp`, for historical queries about a time at which nothing was recorded, such as
+    /// during an outage. The journal position does not advance, and no seats are granted.
     pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
         let heads = self.state.heads;
         // A running cluster would have recorded the end of a lease, so an overdue lease implies an outage.
@@ -123,7 +123,7 @@ impl Ledger {
         self.state.heads = heads;
     }
 
-    /// Records the deadlines up to `stamp`, and returns the remaining budget.
+    /// Emits records for the deadlines up to `stamp`, and returns how much of `budget` is left.
     fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
         let outage = seat::outage::end(&self.state, stamp.at).filter(|_| stamp.after_outage);
         let mut outage = outage.map(|event| (CommandKind::ExtendSeats, vec![Event::Seat(event)]));
@@ -341,7 +341,7 @@ fn message(panic: &(dyn Any + Send)) -> Name {
 /// Encodes a batch from its stamp and its already encoded intents.
 ///
 /// # Panics
-/// Panics if a part reaches 4 GiB, which the limits on requests rule out.
+/// Panics if an encoded intent is 4 GiB or larger, which the request size limits make impossible.
 #[must_use]
 pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
     let (format, head) = match stamp.times_set {

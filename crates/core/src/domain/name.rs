@@ -1,4 +1,4 @@
-//! Names and their validation, and the collection types of the state.
+//! Names and their validation, and the collection types used in the state.
 //!
 //! Every collection is persistent (a clone shares structure) and ordered, so that a frozen view costs nothing and every
 //! node iterates in the same order.

@@ -1,4 +1,4 @@
-//! Details of audit records: the origin and reason of a request, and its parameters if it was refused.
+//! Details stored in audit records: a request's origin, its stated reason and, if it was refused, its parameters.
 //!
 //! Usage reports and heartbeats are too frequent to carry these details.
 

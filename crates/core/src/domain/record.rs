@@ -39,7 +39,7 @@ pub enum Outcome {
         /// The position of the earlier record.
         seq: u64,
     },
-    /// Usage reports were processed and caused no other events. The reports are stored in their encoded form.
+    /// Usage reports were processed without causing any other events, and are stored as an encoded batch.
     #[serde(skip)]
     Counted(CountedBatch),
 }
@@ -105,11 +105,11 @@ pub struct Record {
     pub key: Option<IdempotencyKey>,
     pub kind: CommandKind,
     pub outcome: Outcome,
-    /// The origin of the request and, if it was refused, its parameters. `None` for usage reports, for records that the
-    /// cluster generates itself, and before rules version 6.
+    /// The request's origin and, if it was refused, its parameters. `None` for usage reports, for records that the
+    /// cluster generates itself, and for all records before rules version 6.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// True if the record was moved from the audit chain to the bulk chain because it repeats many earlier records.
+    /// True if the record is stored in the bulk chain instead of the audit chain, because similar ones recur too often.
     #[serde(skip)]
     pub is_demoted: bool,
 }

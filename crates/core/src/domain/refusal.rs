@@ -10,7 +10,7 @@ use super::license::LicenseId;
 use super::name::Name;
 use super::time::Moment;
 
-/// The reason why an intent was refused, with the relevant values. New variants go at the end.
+/// Describes why an intent was refused, with the relevant values. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// A rule panicked, which is a bug. The command changed nothing.
@@ -79,8 +79,8 @@ pub enum Refusal {
     TrialUsed,
     /// The license group does not exist.
     NoSuchGroup { group: Name },
-    /// The group cannot be activated, because it has no stack or because it is a trial group that was deactivated
-    /// earlier.
+    /// The group cannot be activated, because it has no stack or because it is the trial group, which cannot be
+    /// reactivated.
     GroupUnavailable { group: Name },
     /// The stack does not exist.
     NoSuchStack { stack: Name },
@@ -138,7 +138,7 @@ pub enum Refusal {
         /// One of the users who have the role.
         user: Name,
     },
-    /// Users cannot grant a right that they do not have.
+    /// The actor tried to grant a right that they do not have themselves.
     RightBeyondOwn { right: Right },
     /// The token does not exist.
     NoSuchToken { id: u64 },
@@ -163,7 +163,7 @@ pub enum Refusal {
         /// The latest expiry among those licenses.
         expired: Moment,
     },
-    /// No seat is free, or the free seats are reserved for others or for clients in the queue.
+    /// No seat is free, or all free seats are set aside for reservations or for clients in the queue.
     NoSeatLeft {
         seat_type: Name,
         /// Number of licensed seats.
@@ -245,7 +245,7 @@ pub enum Refusal {
     ConcurrentUsers { seat_type: Name, users: u64, limit: u64 },
     /// The licensed number of concurrent legal holds has been reached.
     LegalHolds { seat_type: Name, holds: u64, limit: u64 },
-    /// An audited job would exceed the threshold for data read per license day.
+    /// An audited job would exceed the limit on data read per license day.
     AuditThreshold {
         seat_type: Name,
         /// Bytes read on this day.
@@ -265,7 +265,7 @@ pub enum Refusal {
         /// The highest `issue` number that has been installed.
         newest: u64,
     },
-    /// The license is not valid yet, but would become the active license as soon as it is installed.
+    /// The license is not valid yet, and installing it would replace the active license immediately.
     NotYetValid {
         /// The start of the validity period.
         starts: Moment,
@@ -297,7 +297,7 @@ pub enum Refusal {
     SignedBasicRefused,
     /// A feature that is in use is not included in the license.
     FeatureInUse { feature: Name },
-    /// This administrator reset has already been executed.
+    /// This administrator reset request has already been used.
     AdminResetUsed,
     /// A seat token was used to manage a credential or to access another seat.
     SeatTokenOnly { id: u64 },
@@ -307,7 +307,7 @@ pub enum Refusal {
         what: Name,
         name: Name,
     },
-    /// The object already exists, but the request may only create a new one.
+    /// The object already exists, and the request does not allow overwriting it.
     NameTaken {
         /// The kind of object.
         what: Name,

@@ -1,4 +1,4 @@
-//! The resources that licenses limit, and their names in messages and metrics.
+//! The resources that are limited by licenses, and the names used for them in messages and metrics.
 
 use std::fmt;
 

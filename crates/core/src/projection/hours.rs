@@ -1,5 +1,5 @@
 //! Usage by hour of arrival. Reports are not summed individually: the current day's counters are sampled when an hour
-//! ends, and the increase is attributed to that hour. No decision depends on this data.
+//! ends, and the increase is attributed to that hour. The state machine never reads this data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Read-only views: pure functions over one frozen state. Nothing is decided here, and nothing is stored except the
-//! usage history, which is built from records.
+//! Read-only views, implemented as pure functions of a frozen state. They never change the state, and store nothing
+//! except the usage history, which is built from records.
 
 pub mod about;
 pub mod allowance;

@@ -1,5 +1,5 @@
-//! Each pool's usage in the current and the previous hour, for its forecast. As in [`super::hours`], counters are
-//! sampled when an hour or a day ends, and no decision depends on this data.
+//! Each pool's usage in the current and the previous hour, used for forecasts. As in [`super::hours`], counters are
+//! sampled when an hour or a day ends. The state machine never reads this data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The sourcetypes and slaves with the most usage in each pool, by day (since rules version 7). No decision depends on
-//! this data.
+//! The sourcetypes and slaves with the most usage in each pool, by day (since rules version 7). The state machine never
+//! reads this data.
 //!
-//! Small entries are dropped to limit the size. Their usage is not lost, because readers compute it as the difference
-//! from the pool's total.
+//! Small entries are dropped to limit memory use. Their combined usage can still be computed by subtracting the
+//! remaining entries from the pool's total.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

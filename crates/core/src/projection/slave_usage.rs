@@ -1,5 +1,5 @@
 //! Per-slave usage for closed days. A slave stores only its most recent day's usage, so that value is copied here when
-//! the day closes. No decision depends on the copy.
+//! the day closes. The state machine never reads the copy.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The status of sources: whether agents are reading them, which values are current, and which expiry dates apply.
+//! The status of sources: whether agents are polling them, which values are up to date, and when their licenses expire.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Replays only the audit records. Because these are kept forever, this works for any day in the past.
+//! Rebuilds past state from the audit records alone. These are kept forever, so this works for any day in the past.
 
 use crate::domain::event::Event;
 use crate::domain::evolve;

@@ -1,5 +1,5 @@
-//! Usage history: totals by day and sourcetype, host, source or index. Built from records after they are applied; no
-//! decision depends on it.
+//! Usage history: totals by day and by sourcetype, host, source or index. It is built from records after they are
+//! applied, and the state machine never reads it.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;

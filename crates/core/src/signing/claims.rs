@@ -1,5 +1,5 @@
-//! Reads the claims of a license field by field, with a specific error for each. Unknown claims are rejected, so that a
-//! misspelled limit never results in an unlimited license.
+//! Parses the claims of a license field by field, so that errors can name the field. Unknown claims are rejected, so
+//! that a misspelled limit never results in an unlimited license.
 
 use quartermaster_types::{quantity, text};
 use serde_json::{Map, Value};

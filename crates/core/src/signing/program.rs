@@ -1,4 +1,4 @@
-//! The claims of the native format that restrict a vendor's own program.
+//! The claims in a native license that restrict the use of a vendor's own program.
 
 use quartermaster_types::duration;
 use serde_json::Value;

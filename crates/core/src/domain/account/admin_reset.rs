@@ -1,4 +1,4 @@
-//! Recovery of an administrator account that was disabled or deleted, or whose role or password was lost.
+//! Recovery of an administrator account after it was disabled, deleted or demoted, or its password was lost.
 
 use super::user::User;
 use super::{check_not_system, check_password};

@@ -1,5 +1,5 @@
-//! Authorization: a table that maps each command to the right it requires. Anything that the table does not allow is
-//! refused.
+//! Authorization: a table that maps each command to the right it requires. Anything that the table does not
+//! explicitly allow is denied.
 
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
 use super::{license, restricted, seat_token};

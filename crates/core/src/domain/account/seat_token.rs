@@ -1,7 +1,7 @@
 //! Restrictions on seat tokens.
 //!
-//! A seat's token is exposed to the job that runs on the seat, so it must not give access to the account or to other
-//! seats. The token keeps its user's other rights, because some programs receive no other token when they log in.
+//! A seat token is exposed to the job that runs on the seat, so it must not be able to manage credentials or access
+//! other seats. It keeps the user's remaining rights, because some programs receive no other token when they log in.
 
 use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};

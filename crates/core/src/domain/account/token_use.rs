@@ -1,5 +1,5 @@
-//! Tracks when each token was last used (since rules version 8). Each node notes which tokens are used, and writes
-//! that information to the log in batches.
+//! Tracks when each token was last used (since rules version 8). Each node collects the ids of the tokens that it
+//! sees in requests, and writes them to the log in batches.
 
 use super::user::Token;
 use crate::domain::event::Event;

@@ -1,9 +1,9 @@
-//! Lets an administrator correct cluster time if it was derived from clocks that were wrong.
+//! Lets an administrator correct cluster time after incorrect system clocks have skewed it.
 //!
 //! When time moves forward, the skipped deadlines are handled the same way as after an outage. When it moves back,
-//! everything that was created under the wrong time is shifted by the same amount, so it keeps its remaining lifetime
-//! and nothing that had ended is revived. Licenses are the exception: they follow the calendar, so they can become
-//! valid again.
+//! timestamps that were set while the time was wrong are shifted by the same amount. Objects therefore keep their
+//! remaining lifetime, and expired ones stay expired. Licenses are the exception: their dates are fixed, so an expired
+//! license can become valid again.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Keeps repeated requests out of the audit chain, which is never dropped.
+//! Keeps repeated requests out of the audit chain, whose records are never deleted.
 //!
 //! Refusals, no-op requests, lockouts and source descriptions can be repeated indefinitely. The first few each day
 //! become audit records. Later ones get the same response, but are demoted to bulk records. Before the day closes, an

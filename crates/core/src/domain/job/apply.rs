@@ -1,4 +1,4 @@
-//! Applies job events to the state. This cannot fail, because the decision was made when the event was written.
+//! Applies job events to the state. This cannot fail, because all checks were made before the event was written.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The quotas, seats and accounts that licenses grant for one license day, since rules version 7.
 //!
-//! A license that is removed or distrusted before it expires does not count for the current day. Removing or
-//! distrusting it after its expiry has no effect on that day.
+//! A license that is removed, or whose key is distrusted, before it expires does not count toward the current day. If
+//! that happens after the license has expired, the day is unaffected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

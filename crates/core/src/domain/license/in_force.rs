@@ -1,9 +1,9 @@
 //! Products that have a single active license, and the rules for replacing it.
 //!
 //! An Elasticsearch or Redis Enterprise license replaces the previous one. In all other respects (keys, validity,
-//! revocation) it is like any other license. Whether a replacement must be acknowledged is decided in the same step
-//! that installs it, so an acknowledgement cannot go stale. Shards in use are counted by the accepting node, because
-//! counting them here would require a scan of all slaves.
+//! revocation) it is like any other license. The need for an acknowledgement is checked atomically with the
+//! installation, so the active license cannot change in between. Shards in use are counted by the node that accepts the
+//! request, because counting them here would require a scan of all slaves.
 
 use serde::{Deserialize, Serialize};
 

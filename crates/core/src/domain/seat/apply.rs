@@ -1,4 +1,4 @@
-//! Applies seat events to the state. This cannot fail, because the decision was made when the event was written.
+//! Applies seat events to the state. This cannot fail, because all checks were made before the event was written.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Operations on a seat after its checkout: heartbeats, claims, borrows, returns and releases.
+//! Operations on a seat after checkout: renewing, claiming, borrowing, returning and releasing it.
 
 use std::collections::BTreeSet;
 

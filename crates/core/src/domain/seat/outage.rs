@@ -1,9 +1,9 @@
 //! Extension of leases after an outage. Leases must not expire during an outage, because clients cannot renew them.
 //!
-//! The leader marks its first batch after an outage. Every seat and queue entry that was active when the outage began
-//! then gets a full lease. If another outage occurs before the client renews that lease, the lease resumes with only
-//! the time that it had left. Otherwise, a cluster that restarts often would never release the seats of dead clients.
-//! Borrowed seats are not extended.
+//! The leader flags its first batch after an outage. Every seat and queue entry that was active when the outage began
+//! then gets a full lease. If another outage occurs before the client renews, only the unused part of that lease is
+//! restored, so that a cluster that restarts often still releases the seats of dead clients. Leases of borrowed seats
+//! are not extended.
 //!
 //! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.

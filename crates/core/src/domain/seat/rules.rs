@@ -1,5 +1,5 @@
-//! The rules for a seat type: access lists, limits, leases and reservations. Changes take effect at once, but nobody
-//! loses a seat that they hold.
+//! The rules for a seat type: access lists, limits, leases and reservations. Changes take effect immediately, but do
+//! not end existing sessions.
 
 use serde::{Deserialize, Serialize};
 

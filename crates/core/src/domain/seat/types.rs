@@ -1,5 +1,5 @@
-//! Seat types. Each one sums the seats of that type across all installed licenses, regardless of their format. The sums
-//! are recomputed whenever a license changes.
+//! Seat types. A type's capacity is the sum of its seats across all installed licenses, regardless of their format. The
+//! sums are recomputed whenever a license changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use crate::domain::time::{Day, Moment};
 /// The effects of a counted report on state other than the slave's own entry.
 #[derive(Default)]
 struct SlaveChange {
-    /// Pools that the slave used on an earlier day. The slave must be removed from their indexes.
+    /// Pools that the slave used on an earlier day, and whose indexes must no longer list it.
     left_pools: Vec<Option<PoolUid>>,
     /// True if this is the slave's first usage in this pool today.
     is_new_in_pool: bool,
@@ -30,7 +30,7 @@ struct SlaveChange {
     is_first_today: bool,
 }
 
-/// Applies the results of reports.
+/// Applies counted reports to the state.
 pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedReport<'_>]) {
     let mut usage = PoolUsage::default();
     reports.iter().for_each(|counted| apply_report(state, counted, &mut usage));
@@ -130,7 +130,7 @@ impl Slave {
         change
     }
 
-    /// Counts a report for the current day, and clears the slave's pools from any earlier day.
+    /// Adds a report to the slave's usage for today, first clearing any per-pool usage left over from an earlier day.
     fn add_usage(&mut self, counted: &CountedReport<'_>, today: Day, change: &mut SlaveChange) {
         if self.used.day != today {
             let before = std::mem::take(&mut self.by_pool);
@@ -153,8 +153,8 @@ impl Slave {
 /// If a slave is known only by a UUID and its report names exactly one host, uses that host as the slave's label.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // If the report was squashed, its hosts are already gone here, but may still be present in the record during a
-    // replay. Skip such reports, so that a replay gives the same result.
+    // Skip reports with enough rows to be squashed. Their hosts may be missing now but present when the record is
+    // replayed, and both cases must give the same result.
     let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
     let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
         return;

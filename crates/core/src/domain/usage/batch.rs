@@ -289,7 +289,7 @@ impl<'de> Deserialize<'de> for ReportBatch {
     }
 }
 
-/// The shared result of a batch whose reports were all counted unchanged, on the current day and in the same pool.
+/// The result shared by all reports in a batch, if all were counted unchanged, on the current day and in the same pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Uniform {
     pool: Option<PoolUid>,
@@ -340,7 +340,7 @@ pub struct CountedBatch {
     /// is followed by its result.
     written: EncodedReports,
     uniform: Option<Uniform>,
-    /// The slaves' slots, if known.
+    /// The position of each report's slave in the slave table, if known.
     slots: Vec<Slot>,
 }
 

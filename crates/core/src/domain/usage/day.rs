@@ -1,7 +1,7 @@
 //! License days: the usage of the current day, and the totals that are recorded when it closes.
 //!
-//! Closing a day is O(pools), regardless of the number of slaves, because each counter stores its day and reads as 0 on
-//! any other.
+//! Closing a day is O(pools), regardless of the number of slaves. Per-slave counters need no reset, because each one
+//! stores the day that it belongs to and reads as 0 on any other day.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ pub fn totals(state: &State) -> DayTotals {
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     let mut at_end = state.clone();
     if state.rules.covers_last_day() && calendar.today > state.calendar.today {
-        // Recompute the quotas, because more licenses may have started during an outage than one batch can record.
+        // Recompute the quotas: after an outage, there may be more license start dates than one batch can process.
         at_end.now = state.calendar.ends;
         stack::refresh_quotas(&mut at_end);
     }
@@ -88,7 +88,7 @@ pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Eve
 }
 
 /// Returns the final totals for all retained days that no longer accept late reports. Early rules versions did not
-/// record these totals, so late reports would be lost when the usage records are dropped.
+/// record these totals, so without them, usage that was reported late would be lost when its records are deleted.
 pub(in crate::domain) fn backfill_final_totals(state: &State) -> impl Iterator<Item = Event> {
     state.usage.days.range(..state.calendar.oldest()).map(final_totals_event)
 }

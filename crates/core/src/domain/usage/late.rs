@@ -77,8 +77,8 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
     }
 }
 
-/// Returns the quotas of a pool and its stack on a closed day. A pool that was created later gets its share of the
-/// stack's quota for that day. Days before the cluster was created or adopted rules version 7 use today's quotas.
+/// Returns the quotas of a pool and its stack on a closed day. A pool created after that day gets its share of the
+/// stack's quota for the day. Today's quotas are used for days that predate the cluster or its use of rules version 7.
 fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
     let kept = state.usage.late_quotas.get(&day);
     let stack_quota = match kept {

@@ -50,17 +50,17 @@ use super::time::{Day, Moment};
 /// tracks what has been counted so far.
 struct BatchCounter<'s, 'a> {
     state: &'s State,
-    /// The pool for slaves that are not listed in any pool and do not request one. This applies to nearly all slaves.
+    /// The pool for slaves that are not listed in any pool and do not request one, which is true of nearly all slaves.
     default_pool: Option<CountingPool<'s>>,
     /// The only slave that the actor may report for. `None` means any.
     own_slave: Option<SlaveId>,
-    /// The actor's limits; `None` before rules version 8.
+    /// Enforces the actor's fair-use limits. `None` before rules version 8.
     admission: Option<Admission<'s, 'a>>,
     pending: PendingCounts<'a>,
     /// True if the intent has several reports. A single report needs no tracking.
     many: bool,
     ids: BTreeSet<u64>,
-    /// Total bytes by day. There are only a few days, because older reports are refused.
+    /// Total bytes by day. The list stays short, because only reports for recent days are accepted.
     bytes: Vec<(Day, u64)>,
 }
 
@@ -100,8 +100,8 @@ pub(super) fn count_reports<'a>(
     }
     let mut counted = reports.reports();
     let closed = count_all(state, actor, &mut counted);
-    // A slave that was not found may exist under another spelling. This is rare, so check for it afterwards and count
-    // the batch again if necessary.
+    // A slave that was not found may exist under another spelling of its GUID. This is rare, so check for it
+    // afterwards and count the batch again if necessary.
     if let Some(reports) = respelled(state, reports, &counted) {
         let mut counted = reports.reports();
         let closed = count_all(state, actor, &mut counted);
@@ -125,8 +125,8 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
     events
 }
 
-/// Sets the result of each report in place. Returns the events for gaps and epochs that were closed to stay within
-/// their limits, each with the index of the report that caused it.
+/// Sets the result of each report in place. If a slave now has too many sequence gaps or epochs, returns the events
+/// that close the excess ones, each with the index of the report that caused it.
 fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
     let own_slave = binding::own_slave(state, &actor.user);
     let mut counter = BatchCounter {
@@ -155,8 +155,8 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
 }
 
 impl<'s, 'a> BatchCounter<'s, 'a> {
-    /// Sets the result of one report. Returns the events for gaps and epochs that were closed to stay within their
-    /// limits.
+    /// Sets the result of one report. If the slave now has too many sequence gaps or epochs, returns the events that
+    /// close the excess ones.
     fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
         let found = self.state.slaves.find(counted.slot, counted.report.slave);
         let (status, counts) = match self.day_and_bytes(found, &counted.report) {
@@ -311,8 +311,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         report.pool.is_empty() && !self.state.pools.by_slave.contains_key(report.slave)
     }
 
-    /// Marks a report as counted for the rest of the intent. Returns the events for gaps and epochs that were closed to
-    /// stay within their limits.
+    /// Marks a report as counted, so that a duplicate later in the same intent is detected. If the slave now has too
+    /// many sequence gaps or epochs, returns the events that close the excess ones.
     fn mark_counted(&mut self, found: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
         let slave = report.slave;
         let Some(sequence) = report.sequence else {
@@ -356,7 +356,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     }
 }
 
-/// Closes gaps and epochs until neither exceeds its limit.
+/// Closes a slave's sequence gaps and epochs until it no longer has too many of either.
 fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
     let slave = SlaveId::from(report.slave);
     let mut events = Vec::new();

@@ -13,8 +13,8 @@ use crate::domain::time::{Day, WrongDays};
 /// The current and past pools of all slaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placements {
-    /// For each pool, the slaves that used it on the last day they reported usage. `None` stands for usage outside any
-    /// pool. The set may still contain entries from earlier days.
+    /// For each pool, the slaves that used it on their most recent day with usage. `None` stands for usage outside any
+    /// pool. Entries are therefore not necessarily from today.
     pub pool_users: Set<(Option<PoolUid>, SlaveKey)>,
     /// Slaves whose last report was not counted in any pool.
     pub orphans: Set<SlaveId>,
@@ -137,7 +137,7 @@ impl Histories {
         fresh
     }
 
-    /// Removes a slave from this history, and deletes the history if no other slave shares it.
+    /// Releases one slave's reference to a history, and deletes the history if no other slave shares it.
     pub(in crate::domain) fn release(&mut self, number: u64) {
         let Some(placement) = self.by_number.get_mut(&number) else { return };
         placement.slaves -= 1;

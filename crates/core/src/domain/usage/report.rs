@@ -101,7 +101,7 @@ pub struct CountedReport<'a> {
     pub bytes: u64,
     /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
-    /// The slave's slot, if the slave was found.
+    /// The slave's position in the slave table, if the slave was found.
     pub(in crate::domain) slot: Slot,
 }
 

@@ -19,7 +19,7 @@ pub enum SequenceStatus {
     Refused(ReportRefusal),
 }
 
-/// A gap or an epoch that must be closed to stay within the limits.
+/// A sequence gap or an epoch that must be closed because the slave has too many.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Surplus {
     /// The oldest range of missing sequence numbers.

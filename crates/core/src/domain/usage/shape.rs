@@ -8,7 +8,7 @@ use crate::domain::slave::{
     MAX_LEVELS_PER_REPORT, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, MAX_ROWS_PER_REPORT, ReportRefusal,
 };
 
-/// Checks that a report is within its limits. The name of a known slave was already checked with its first report.
+/// Checks a report against the size limits. A known slave's name is skipped, because it was checked on first use.
 pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> Result<(), ReportRefusal> {
     let short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
     let is_short_label =
@@ -49,7 +49,7 @@ pub(in crate::domain) fn disallowed(allowed: Option<&Set<Name>>, rows: &[RowRef<
     rows.iter().filter(|row| !allowed.contains(row.sourcetype.text())).map(|row| row.bytes).sum()
 }
 
-/// If there are more distinct tuples than the threshold, removes the host and source from each row and merges the rows
+/// If there are more distinct rows than `threshold`, removes the host and source from each row and merges the rows
 /// that become equal.
 pub(in crate::domain) fn squash<'a>(rows: &mut RowRefs<'a>, threshold: u32) {
     let threshold = usize::try_from(threshold).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! Holds, which track how much of each license is set aside for seat proofs.
+//! Tracks the seats and workers of each license that are set aside for seat proofs (*holds*).
 
 use serde::{Deserialize, Serialize};
 
