@@ -81,7 +81,7 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     (is_tick || !events.is_empty()).then_some((CommandKind::PassTime, events))
 }
 
-/// Tokens, lockouts and tickets whose time has passed, at most `budget`.
+/// Returns events for at most `budget` expired tokens, lockouts and tickets.
 fn ended(state: &State, at: Moment, budget: usize) -> Vec<Event> {
     let mut events = Vec::new();
     let ids: Vec<u64> = state.accounts.tokens.due(at).take(budget).collect();

@@ -17,7 +17,7 @@ pub type Set<T> = imbl::OrdSet<T>;
 /// A name as its owner wrote it: 1 to [`MAX_NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored
 /// inline, without a reference count.
 pub type Name = smol_str::SmolStr;
-/// A slave's GUID, exactly as it reports it.
+/// A slave's GUID, exactly as reported.
 pub type SlaveId = Name;
 
 /// Maximum length of a name, in characters.

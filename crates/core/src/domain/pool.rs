@@ -29,7 +29,7 @@ pub enum Quota {
 /// The membership of a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// `*`: every slave that no pool of the stack names.
+    /// True for a catch-all pool (`*`), which contains every slave that no other pool of the stack lists.
     pub all: bool,
     /// Slaves by GUID.
     #[serde(deserialize_with = "crate::codec::collections::set")]
@@ -113,7 +113,7 @@ pub struct EditPool {
     pub pool: Name,
     pub quota: Option<Quota>,
     pub members: Option<Members>,
-    /// True if `members` is added to the current members, or replaces them.
+    /// True if `members` is added to the current members, or false if it replaces them.
     pub append: bool,
     pub description: Option<Name>,
 }
@@ -127,7 +127,7 @@ pub struct MoveSlaves {
 
 /// Maximum number of pools in the cluster, because closing a day visits all of them.
 pub const MAX_POOLS: usize = 10_000;
-/// Maximum number of slaves that one pool names, because an edit carries all of them.
+/// Maximum number of slaves listed in one pool. The limit exists because each edit contains the whole list.
 pub const MAX_NAMED_SLAVES: usize = 10_000;
 /// Maximum total number of members in the pools that one move takes slaves from. The move's record lists them all.
 const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
@@ -156,7 +156,7 @@ impl Pool {
         }
     }
 
-    /// Returns true if nobody has edited it since it was created automatically: for all slaves, without a fixed size.
+    /// Returns true if the pool still has the settings of an automatic pool: all slaves, and no fixed size.
     pub(super) fn is_untouched(&self) -> bool {
         let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
         self.fixed || (automatic && self.quota == Quota::Max && self.members.all && self.members.named.is_empty())
@@ -171,8 +171,8 @@ pub(super) fn is_fixed_stack(stack: &str) -> bool {
     group_of_stack(stack).is_some_and(|group| group != POOLABLE_GROUP)
 }
 
-/// Returns a free name for a stack's automatic pool. Other pools may already have the plain name, or one with a
-/// number, or `None` if all of these are taken.
+/// Returns an unused name for a stack's automatic pool, adding a number if the plain name is taken. Returns `None` if
+/// all candidates are taken.
 pub(super) fn automatic_name(state: &State, stack: &str) -> Option<Name> {
     let plain = format!("{AUTOMATIC_PREFIX}{stack}");
     let others = (2..10).map(|number| format!("{plain}_{number}"));
@@ -316,7 +316,7 @@ fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Opti
     Ok(())
 }
 
-/// Allows at most one pool for all slaves per stack, and no slave that two pools of a stack name.
+/// Checks that a stack has at most one catch-all pool, and that no slave is listed in two of its pools.
 fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, before: &Members) -> Result<(), Refusal> {
     check_size(after)?;
     if let Some(other) = state.pools.catch_all.get(stack).filter(|other| after.all && *other != pool) {
@@ -343,7 +343,7 @@ fn check_size(members: &Members) -> Result<(), Refusal> {
 }
 
 impl Quota {
-    /// Returns the bytes that it takes from the stack's volume; 0 for `MAX`, which takes what is left.
+    /// Returns the bytes allocated from the stack's volume. This is 0 for `MAX`, which gets the remainder.
     const fn bytes(self) -> u64 {
         match self {
             Quota::Max => 0,

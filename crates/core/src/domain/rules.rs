@@ -84,7 +84,7 @@ predicates! {
         has_exact_seat_history,
         /// A seat can be borrowed across the renewal of its license.
         borrows_across_renewals,
-        /// A borrow proof counts against the limit until it ends, even if its seat ends earlier.
+        /// A borrow proof counts against the limit until it expires, even if its seat ends earlier.
         counts_borrow_proofs,
         /// Leases are extended after an outage.
         extends_leases_after_outage,
@@ -116,7 +116,7 @@ predicates! {
         has_sources,
     }
     RULES_8 {
-        /// Sessions of site-bound seat types hold particular licenses, which their proofs name.
+        /// Sessions of site-bound seat types are assigned to specific licenses, which are listed in their proofs.
         has_covers,
         /// A borrow ends at the first license expiry that leaves too few seats or workers for it.
         checks_borrows_at_each_expiry,

@@ -22,8 +22,8 @@ pub const MAX_SOURCES: usize = 2_000;
 pub const MAX_ITEMS_PER_SOURCE: usize = 1_000;
 /// Maximum number of meters and licenses of all sources together.
 pub const MAX_SOURCE_ITEMS: usize = 20_000;
-/// Since rules version 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
-/// that an unbound account cannot leave them without room.
+/// Since rules version 8, bound accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
+/// that an unbound account cannot take all of the capacity.
 const BOUND_FACTOR: usize = 2;
 /// Number of days for which a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
@@ -40,7 +40,7 @@ pub enum SourceCommand {
     /// Reports an agent's attempt to read the source.
     Report {
         source: Name,
-        /// Only if that has changed.
+        /// The source's licenses and limits, if they have changed.
         description: Option<Arc<Description>>,
         reading: Reading,
     },
@@ -88,7 +88,7 @@ pub struct SourceLicense {
 pub struct Meter {
     pub name: Name,
     pub unit: Name,
-    /// True if it begins at 0 each day. Otherwise it is a gauge.
+    /// True if the meter resets to 0 each day. Otherwise it is a gauge.
     pub daily: bool,
     pub limit: Option<u64>,
 }
@@ -216,7 +216,7 @@ fn check_description(state: &State, name: &Name, description: &Description, most
     check_count("licenses", licenses.len(), MAX_ITEMS_PER_SOURCE)?;
     let others = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| &*other.description);
     let size = |one: &Description| one.licenses.len() + one.meters.len();
-    // Bound accounts may have gone beyond `most`: that must not hold back a renewal on another source.
+    // Bound accounts may have exceeded `most`, which must not block a renewal on another source.
     let grows = state.sources.get(name).is_none_or(|known| size(description) > size(&known.description));
     if grows || !state.rules.has_account_limits() {
         check_count("meters and licenses of sources", others.chain([description]).map(size).sum(), most)?;
@@ -279,7 +279,7 @@ impl Source {
     }
 }
 
-/// After cluster time was set back: moments get their right dates, and values of days that have not come yet go.
+/// Corrects timestamps after cluster time was set back, and drops the values of days that are now in the future.
 pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
     let last = Day(state.calendar.today.0 + MAX_ZONE_DAYS);
     for (name, mut shared) in state.sources.clone() {

@@ -24,7 +24,7 @@ use super::usage::day::Usage;
 use super::usage::placement::Placements;
 use super::usage::report_ids::ReportIds;
 
-/// The rules of the first release. Every cluster starts with them, and a new cluster then adopts the newest.
+/// The rules of the first release. Every cluster starts with them, and a new cluster then adopts the latest rules.
 pub const FIRST_RULES: u32 = 5;
 /// The rules introduced in version 0.2. See [`Rules`](super::rules::Rules) for what each version changes.
 pub const RULES_6: u32 = 6;
@@ -32,7 +32,7 @@ pub const RULES_6: u32 = 6;
 pub const RULES_7: u32 = 7;
 /// The rules introduced in version 0.4.
 pub const RULES_8: u32 = 8;
-/// The newest rules that this build knows.
+/// The latest rules that this build supports.
 pub const NEWEST_RULES: u32 = RULES_8;
 
 /// The heads of the two chains, and the position that they reach.
@@ -100,7 +100,7 @@ pub struct State {
     /// The backup schedule, and the results of recent backups.
     #[serde(skip)]
     pub backups: Arc<Backups>,
-    /// The clusters that this one was restored from, the newest first.
+    /// The clusters that this one was restored from, most recent first.
     #[serde(skip)]
     pub ancestors: Arc<Vec<Ancestor>>,
     /// The data reported about other license servers, by source name.

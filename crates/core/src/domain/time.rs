@@ -15,7 +15,7 @@ pub const MAX_LATE_DAYS: usize = 3;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment(pub u64);
 
-/// The last moment there is. Means "never" where a moment is needed.
+/// The latest representable moment, which stands for "never".
 pub const NEVER: Moment = Moment(u64::MAX);
 
 /// A day in milliseconds.
@@ -24,13 +24,13 @@ const DAY_MS: u64 = 24 * 3_600_000;
 const MAX_FORMATTED: Moment = Moment(253_402_300_799_999);
 
 impl Moment {
-    /// This moment plus `ms` milliseconds; stops at [`NEVER`].
+    /// Adds `ms` milliseconds, saturating at [`NEVER`].
     #[must_use]
     pub const fn plus_ms(self, ms: u64) -> Moment {
         Moment(self.0.saturating_add(ms))
     }
 
-    /// This moment less `ms` milliseconds; stops at 1970.
+    /// Subtracts `ms` milliseconds, saturating at the Unix epoch.
     #[must_use]
     pub const fn minus_ms(self, ms: u64) -> Moment {
         Moment(self.0.saturating_sub(ms))
@@ -42,7 +42,7 @@ impl Moment {
         self.0 / 1000
     }
 
-    /// This moment as responses have it; `None` for [`NEVER`].
+    /// Converts to an API timestamp, or returns `None` for [`NEVER`].
     #[must_use]
     pub fn unless_never(self) -> Option<Timestamp> {
         (self != NEVER).then(|| self.into())
@@ -102,14 +102,14 @@ impl Day {
 /// Days that were closed under wrong dates, because cluster time followed a wrong clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrongDays {
-    /// All closed days from here on have a wrong date: this day is open now.
+    /// The actual current day. All closed days with this date or a later one are wrongly dated.
     pub from: Day,
     /// Number of days by which the dates are too late.
     pub by: u32,
 }
 
 impl WrongDays {
-    /// Returns the right date of a closed day.
+    /// Returns the correct date of a closed day.
     #[must_use]
     pub fn right_date(self, day: Day) -> Day {
         if day < self.from { day } else { day.back(self.by).min(self.from.back(1)) }
@@ -197,8 +197,8 @@ pub struct Stamp {
     /// is ignored. It is encoded separately from the other fields, and only if it is not 0.
     #[serde(skip)]
     pub times_set: u32,
-    /// True if the cluster has not served for a while before this batch. Encoded beside the other fields, and only if
-    /// it is true.
+    /// True if this is the first batch after an outage. It is encoded separately from the other fields, and only if it
+    /// is true.
     #[serde(skip)]
     pub after_outage: bool,
 }

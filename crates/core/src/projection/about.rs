@@ -27,7 +27,7 @@ pub fn about(record: &Record, state: &State) -> Option<String> {
     }
 }
 
-/// Returns a license's label while it is installed, and else the beginning of its id.
+/// Returns a license's label if it is installed, or a prefix of its id otherwise.
 fn license(state: &State, id: &LicenseId) -> String {
     state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Something that licenses allow an amount of.
+/// A resource that licenses limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Allowance<'a> {
     /// Bytes a day in a stack.

@@ -24,7 +24,7 @@ pub enum By {
 }
 
 impl By {
-    /// Returns the one with this name.
+    /// Returns the grouping with this name.
     #[must_use]
     pub fn parse(name: &str) -> Option<By> {
         let mut all = [By::Pool, By::Stack, By::Slave].into_iter().chain(Dimension::ALL.map(By::Dimension));
@@ -66,7 +66,7 @@ pub struct Breakdown<'a> {
     pub usage: &'a UsageHistory,
     /// The grouping.
     pub by: By,
-    /// Only what was counted in the pools with these numbers: those that had one name. Only [`By::is_in_pools`].
+    /// Restricts the breakdown to these pools, which have all had the same name. Requires [`By::is_in_pools`].
     pub pools: Option<&'a [PoolUid]>,
 }
 
@@ -82,7 +82,7 @@ impl<'a> Breakdown<'a> {
         self.pools.map_or(totals.bytes, of_pools)
     }
 
-    /// Returns the rows of some pools. What is not known by name is [`OTHER`].
+    /// Returns the rows for the given pools. Usage that cannot be attributed to a name goes into [`OTHER`].
     fn rows_in_pools(self, day: Day, totals: &DayTotals, pools: &[PoolUid]) -> impl Iterator<Item = Row<'a>> + use<'a> {
         let closed = (day != self.state.calendar.today).then_some(day);
         let mut names: Vec<(&Name, u64)> = Vec::new();
@@ -164,8 +164,8 @@ impl<'a> Breakdown<'a> {
         self.pools.is_some() || matches!(self.by, By::Dimension(_))
     }
 
-    /// Returns the names whose usage differs most between two kept days, each with its bytes on both. A name is left
-    /// out if one of the days may have it among [`OTHER`].
+    /// Returns the names whose usage differs most between two retained days, with their bytes on each day. A name is
+    /// omitted if it may be part of [`OTHER`] on either day.
     #[must_use]
     pub fn largest_changes(self, days: [Day; 2], most: usize) -> Vec<(String, [u64; 2])> {
         let totals = days.map(|day| totals_on(self.state, day).unwrap_or_default());

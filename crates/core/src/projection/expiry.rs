@@ -10,7 +10,7 @@ use crate::domain::license::{License, RESET_FEATURE, Term};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// Maximum number of features that are named of one license.
+/// Maximum number of features that are listed per license.
 const MAX_FEATURES: usize = 5;
 
 /// An allowance that decreases when a license expires.
@@ -46,7 +46,7 @@ pub struct Coverage<'a> {
 #[derive(Default)]
 struct Timeline {
     grants: Vec<Grant>,
-    /// Each start so far, and what all grants gave then. The sum rises at no other moment.
+    /// Each start date so far, with the sum of all grants at that time. The sum can only increase at these times.
     starts: OnceCell<Vec<(Moment, u64)>>,
 }
 
@@ -84,7 +84,7 @@ impl<'a> Coverage<'a> {
         losses
     }
 
-    /// Returns the most that licenses gave at a start from this moment up to now.
+    /// Returns the largest licensed amount at any start date between `since` and now.
     fn most_since(&self, of: Allowance<'a>, since: Moment) -> u64 {
         let Some(timeline) = self.timelines.get(&of).filter(|_| since <= self.state.now) else { return 0 };
         let starts = timeline.starts.get_or_init(|| {

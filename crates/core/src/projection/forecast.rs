@@ -58,12 +58,12 @@ pub enum Basis<'a> {
     Seats {
         /// Number of licensed seats.
         count: u64,
-        /// Most held at a time in the last seven days.
+        /// The peak number of seats held in the last seven days.
         peak: u64,
         /// The peak in the seven days before that.
         peak_before: u64,
     },
-    /// A license ends, and something drops.
+    /// A license expires, which reduces an allowance.
     License(&'a LicenseId),
 }
 
@@ -74,12 +74,12 @@ pub struct Quota {
     pub quota_bytes: u64,
     /// Bytes so far.
     pub used_bytes: u64,
-    /// The pace.
+    /// The rate of use.
     pub bytes_per_hour: u64,
 }
 
 impl Quota {
-    /// Returns when it is used up, if that is still to come today.
+    /// Returns when the quota will be used up, if that happens later today.
     fn runs_out(self, state: &State) -> Option<Moment> {
         let left = self.quota_bytes.checked_sub(self.used_bytes)?;
         Some(state.now.plus_ms(scaled(left, HOUR_MS, self.bytes_per_hour)?)).filter(|at| *at < state.calendar.ends)
@@ -131,7 +131,8 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     items
 }
 
-/// Returns the active stacks with their pace in this hour and the one before, or today's where hours are not counted.
+/// Returns the active stacks with their usage rate over the current and previous hour, or over today if hourly data is
+/// unavailable.
 fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
     let recent = hours.last(2, state);
     let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
@@ -173,7 +174,7 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
     }
 }
 
-/// Seat types of which none is free, and those whose weekly peak grows towards their count.
+/// Returns the seat types that have no free seats, or whose weekly peak is growing toward the licensed count.
 fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
     let today = state.calendar.today;
     let mut peaks: BTreeMap<&Name, [Option<u64>; 2]> = BTreeMap::new();

@@ -19,10 +19,10 @@ pub const HOURS: u64 = 48;
 /// An hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
 
-/// Bytes in all, and by stack.
+/// Bytes in total and by stack.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
-    /// All bytes, also those of slaves in no pool.
+    /// Total bytes, including those of slaves that are not in a pool.
     pub bytes: u64,
     /// Bytes by stack.
     pub stacks: BTreeMap<Name, u64>,
@@ -119,7 +119,7 @@ impl Hours {
         self.0.as_ref().map(|counted| counted.since)
     }
 
-    /// Returns the last `count` hours with their starts, the open one last. Those before counting began are left out.
+    /// Returns the last `count` hours with their start times, ending with the current hour. Omits uncounted hours.
     #[must_use]
     pub fn last(&self, count: u64, state: &State) -> Vec<(Moment, Volume)> {
         let Some(counted) = &self.0 else { return Vec::new() };

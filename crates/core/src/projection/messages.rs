@@ -37,11 +37,11 @@ pub enum Category {
     PoolWarningCount,
     /// A pool has slaves in violation.
     PoolViolatedSlaveCount,
-    /// A license ends soon, and something drops then.
+    /// A license expires soon, which will reduce an allowance.
     LicenseExpiring,
-    /// A license has ended, is still installed, and no other makes up for it.
+    /// An installed license has expired, and no other license replaces it.
     LicenseExpired,
-    /// More is in use than licenses allow.
+    /// Usage exceeds a license limit.
     LimitExceeded,
 }
 
@@ -146,7 +146,7 @@ pub fn messages_after<'a>(
     causes.map(|cause| cause.view(state))
 }
 
-/// Returns the worst messages of these categories, the worst first, and how many there are in all.
+/// Returns the most severe messages in these categories, most severe first, and the total number of messages.
 #[must_use]
 pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<MessageView>, usize) {
     let (mut ranks, mut total) = (Category::ALL.map(|_| Vec::new()), 0);
@@ -158,7 +158,7 @@ pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<Messag
     (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
 }
 
-/// Returns the first `most` messages of each category, the worst category first, with how many it has in all.
+/// Returns the first `most` messages and the total count for each category, most severe category first.
 #[must_use]
 pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(Vec<MessageView>, usize)> {
     let mut ranks = Category::ALL.map(|_| (Vec::new(), 0));
@@ -291,7 +291,7 @@ impl<'a> Cause<'a> {
         MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
-    /// Returns the text for people, where it differs from the usual one.
+    /// Returns the human-readable text, if it differs from the vendor's wording.
     fn plain(&self, state: &State) -> Option<String> {
         let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {

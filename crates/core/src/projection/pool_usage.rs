@@ -36,7 +36,7 @@ type Bytes = Map<(PoolUid, Name), u64>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Largest {
     bytes: Bytes,
-    /// Maximum number of names per pool. A pool with fewer has lost none.
+    /// Maximum number of names per pool. If a pool has fewer, none were dropped.
     room: usize,
 }
 
@@ -98,7 +98,7 @@ impl PoolUsage {
         self.since.is_some()
     }
 
-    /// Returns the day from which on all days are whole.
+    /// Returns the first day that was counted in full.
     pub(super) const fn since(&self) -> Option<Day> {
         self.since
     }
@@ -171,13 +171,13 @@ impl PoolUsage {
         }
     }
 
-    /// Returns the sourcetypes that are known of a pool on a closed day or, without one, on the current day.
+    /// Returns a pool's known sourcetypes on a closed day, or on the current day if `closed` is `None`.
     pub(super) fn sourcetypes(&self, closed: Option<Day>, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
         let bytes = closed.map_or(Some(&self.open), |day| Some(&self.closed.get(&day)?.sourcetypes.bytes));
         bytes.into_iter().flat_map(move |bytes| of_pool(bytes, pool))
     }
 
-    /// Returns the slaves that are known of a pool on a closed day.
+    /// Returns a pool's known slaves on a closed day.
     pub(super) fn slaves(&self, day: Day, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
         self.closed.get(&day).into_iter().flat_map(move |closed| of_pool(&closed.slaves.bytes, pool))
     }

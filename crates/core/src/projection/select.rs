@@ -2,7 +2,7 @@
 
 use std::collections::BinaryHeap;
 
-/// A part of a name that is searched for, in any case. The empty one is in every name.
+/// A case-insensitive substring search. An empty search matches everything.
 #[derive(Debug, Clone, Default)]
 pub struct Search(String);
 

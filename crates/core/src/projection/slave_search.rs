@@ -42,12 +42,12 @@ pub enum SlaveOrder {
 type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
 
 impl SlaveFilter {
-    /// Returns the slaves that fit, ordered by GUID and starting after `after`.
+    /// Returns the matching slaves, ordered by GUID and starting after `after`.
     pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
         self.fitting(state, after).map(|slave| slaves::view(state, slave))
     }
 
-    /// Returns the first `most` slaves that fit in another order, and how many fit.
+    /// Returns the first `most` matching slaves in the given order, and the total number of matches.
     #[must_use]
     pub fn sorted<'a>(
         &'a self,
@@ -139,8 +139,8 @@ pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id))
 }
 
-/// Returns a predicate for slaves in violation. Its pool is looked up only if the active stacks judge its warnings
-/// differently.
+/// Returns a predicate for slaves in violation. A slave's pool is looked up only if the result depends on which active
+/// stack it belongs to.
 fn violating(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
     let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let stacks: Vec<_> = stacks.map(|stack| (stack, warning::affects_all(state, stack))).collect();

@@ -9,7 +9,7 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
 
-/// Maximum number of slaves of which a closed day is kept: copying them takes a few milliseconds.
+/// Maximum number of slaves on a closed day that is kept. Copying this many takes a few milliseconds.
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
 /// Maximum number of known slaves, including retired ones, that are searched for active ones.
 const MAX_SEARCHED_SLAVES: usize = 100_000;
@@ -35,7 +35,7 @@ impl SlaveDays {
         }
     }
 
-    /// Keeps the same days as the state. Those without use that accept late reports begin empty.
+    /// Retains the same days as the state. Days that have no usage but accept late reports start out empty.
     pub(super) fn keep_days_of(&mut self, state: &State) {
         while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|day| *day < first_kept(state)) {
             self.0.remove(&day);
@@ -47,7 +47,7 @@ impl SlaveDays {
         }
     }
 
-    /// Forgets the days from here on, because some of their bytes got other dates.
+    /// Drops `day` and all later days, because some of their usage was moved to other dates.
     pub(super) fn forget_from(&mut self, day: Day) {
         while let Some(last) = self.0.get_max().map(|(last, _)| *last).filter(|last| *last >= day) {
             self.0.remove(&last);

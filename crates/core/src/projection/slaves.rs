@@ -116,8 +116,8 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
     }
 }
 
-/// Returns the GUID of this license master as a slave of its own: the cluster's id, so that it is the same on every
-/// node.
+/// Returns the GUID under which the license master appears as its own slave. This is the cluster's id, so it is the
+/// same on every node.
 #[must_use]
 pub fn master_id(state: &State) -> Name {
     state.cluster_id.to_uppercase().into()
@@ -135,8 +135,8 @@ pub struct LocalView {
     pub features: Features,
 }
 
-/// Returns how a slave sees itself or, without one, how the license master does. The license master reports no usage,
-/// and has the warnings of its pool.
+/// Returns a slave's view of its license, or the license master's own view if `slave` is `None`. The license master
+/// reports no usage, and has the warnings of its pool.
 #[must_use]
 pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
     if let Some(slave) = slave {

@@ -12,7 +12,7 @@ const DAY_MS: u64 = 86_400_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 const RENEWAL_MS: u64 = DAY_MS;
 
-/// Returns true if no agent reports on it any more.
+/// Returns true if no agent reports on the source any more.
 #[must_use]
 pub fn is_silent(source: &Source, now: Moment) -> bool {
     source.tried.plus_ms(CURRENT_MS) < now
@@ -32,8 +32,8 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
     meters.binary_search_by(|meter| meter.name.as_str().cmp(name)).ok().map(|at| &meters[at])
 }
 
-/// Returns the licenses in use whose expiry lowers a limit. One that expired long ago is among them only if it was the
-/// last.
+/// Returns the licenses in use whose expiry lowers a limit. A license that expired long ago is included only if it was
+/// the last to expire.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
     let mut by_meter: BTreeMap<&str, Vec<&SourceLicense>> = BTreeMap::new();
     for license in &source.description.licenses {
@@ -79,13 +79,13 @@ impl Timeline {
     }
 }
 
-/// Returns a text of a source on one line. Its licenses and meters may have line feeds and tabs in their names.
+/// Returns text from a source as a single line. License and meter names may contain line feeds and tabs.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}'), " ")
 }
 
-/// Returns true if a license expires within [`EXPIRY_DAYS`], or has.
+/// Returns true if a license has expired or expires within [`EXPIRY_DAYS`].
 #[must_use]
 pub fn is_due(license: &SourceLicense, now: Moment) -> bool {
     license.expires <= now.plus_ms(EXPIRY_DAYS * DAY_MS)

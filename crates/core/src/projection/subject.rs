@@ -15,7 +15,7 @@ use crate::domain::state::State;
 #[derive(Debug, Clone)]
 pub struct Subject {
     name: Name,
-    /// The name as the cluster spells a slave.
+    /// The name in the spelling that the cluster uses for the slave.
     slave: Name,
     /// The name as the number of a session.
     session: Option<u64>,
@@ -25,7 +25,7 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Whatever has this name. A license and a slave have their id and their label.
+    /// Creates a subject for any object with this name. Licenses and slaves match by id or by label.
     #[must_use]
     pub fn new(state: &State, name: &str) -> Subject {
         let labelled = state.licensing.licenses.values().filter(|license| license.label == name);
@@ -41,14 +41,14 @@ impl Subject {
         }
     }
 
-    /// Returns true if this text names it.
+    /// Returns true if this text refers to the subject.
     #[must_use]
     pub fn is(&self, text: &str) -> bool {
         self.name == text || self.slave == text || from_hex(text).is_some_and(|id| self.licenses.contains(&id))
     }
 
-    /// Returns true if a record's events or its refused request name it. What users do with their seats is about them,
-    /// too.
+    /// Returns true if a record's events or its refused request refer to the subject. A user also matches the records
+    /// about their seats.
     #[must_use]
     pub fn is_in(&self, record: &Record) -> bool {
         use CommandKind::{BorrowSeat, ClaimSeat, KeepSeat, ReturnSeat, TakeSeat};

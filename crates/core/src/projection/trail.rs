@@ -6,8 +6,8 @@ use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::history;
 use crate::domain::state::State;
 
-/// The state as far as audit records tell it: licenses, pools, people, and who holds which seat. It has no slaves, no
-/// usage of the current day, and no renewed leases.
+/// The state that can be derived from audit records alone: licenses, pools, users and seat holders. It has no slaves,
+/// no usage for the current day, and no lease renewals.
 #[derive(Debug, Default)]
 pub struct Trail {
     /// The state after the last record.

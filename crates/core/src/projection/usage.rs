@@ -150,7 +150,7 @@ impl UsageHistory {
         }
     }
 
-    /// Bytes of a day by name, and none if there were none.
+    /// Returns a day's bytes by name. The result is empty if there was no usage.
     #[must_use]
     pub fn on(&self, day: Day, dimension: Dimension) -> Map<Name, u64> {
         self.names(day, dimension).cloned().unwrap_or_default()
@@ -161,7 +161,7 @@ impl UsageHistory {
         if day == self.today { Some(&self.open[dimension as usize]) } else { self.days.get(&(day, dimension)) }
     }
 
-    /// Keeps what the state counts itself, if this record ends an hour or a day. `state` is the one after the record.
+    /// Samples the state's own counters if this record ends an hour or a day. `state` is the state after the record.
     pub fn read_counters(&mut self, record: &Record, state: &State) {
         self.hours.follow(record, state);
         self.pool_hours.follow(record, state);
@@ -192,7 +192,7 @@ impl UsageHistory {
         }
     }
 
-    /// Puts the right date on days that were closed under a wrong one.
+    /// Corrects the dates of days that were closed under a wrong clock.
     fn redate(&mut self, wrong: WrongDays) {
         // A day that was closed under the date of the newly opened day is wrongly dated too.
         self.put_away();
@@ -259,7 +259,7 @@ pub struct Sums {
     pools: SmallVec<[(PoolUid, usize, u64); 4]>,
 }
 
-/// Bytes by name. A name that the lookup cache did not find again occurs more than once: only the sum counts.
+/// Bytes by name. After a cache miss, a name may occur more than once, so its entries must be summed.
 #[derive(Default)]
 struct NameSums {
     names: Vec<(Name, u64)>,

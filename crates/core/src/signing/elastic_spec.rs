@@ -12,7 +12,7 @@ use crate::domain::license::in_force::mode_of;
 use crate::domain::license::term::LevelLimit;
 use crate::domain::time::{Moment, NEVER};
 
-/// The newest license version.
+/// The latest license version.
 pub const LATEST_VERSION: u32 = 5;
 /// From this version on, the start date is signed.
 const START_DATE_VERSION: u32 = 3;
@@ -235,7 +235,7 @@ impl Spec {
         moment(self.issue_ms)
     }
 
-    /// Returns when it begins: not before it was issued.
+    /// Returns the start time, which is never before the issue time.
     #[must_use]
     pub fn starts(&self) -> Moment {
         moment(self.issue_ms.max(self.start_ms))
@@ -268,7 +268,7 @@ fn json_object<'a>(members: impl Iterator<Item = &'a (&'static str, String)>) ->
     format!("{{{}}}", members.join(","))
 }
 
-/// Returns a JSON string as the product writes it: `/`, `<`, `>`, `&` and what is not ASCII are not escaped.
+/// Returns a JSON string as the product writes it: `/`, `<`, `>`, `&` and non-ASCII characters are not escaped.
 fn json_string(text: &str) -> String {
     use std::fmt::Write as _;
     let mut out = String::with_capacity(text.len() + 2);

@@ -35,7 +35,7 @@ use crate::domain::time::Moment;
 /// Maximum size of a license document. It matches the limit of Splunk's upload form (32 reads of 8 KiB).
 pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 
-/// The reason why a license document is rejected. New variants go at the end.
+/// Describes why a license document was rejected. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LicenseError {
     /// The document is too large, in an unknown format, or malformed.

@@ -198,7 +198,8 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
         if !map.contains_key("id") {
             return Err(bad("id", "required with `issue`: all revisions of a license must share one UUID").into());
         }
-        // A numbered issue cannot be installed before its start, so allow for a cluster whose clock is slightly behind.
+        // A numbered revision cannot be installed before its start, so allow for a cluster clock that is slightly
+        // behind.
         if !map.contains_key("issued") {
             map.entry("starts").or_insert_with(|| Value::String(rfc3339(this_minute(now))));
         }

@@ -84,8 +84,7 @@ fn base64_parts(text: &str) -> impl Iterator<Item = String> {
     std::iter::once(squeezed(text)).chain(parts)
 }
 
-/// Returns true if mail adds this character to a text: white space, marks of quoted lines, and characters without a
-/// width.
+/// Returns true if email software may insert this character: whitespace, quote markers and zero-width characters.
 fn is_added(letter: char) -> bool {
     letter.is_whitespace() || matches!(letter, '>' | '|' | '\u{200b}' | '\u{2060}' | '\u{feff}')
 }
@@ -149,8 +148,8 @@ fn objects(mut text: &str) -> impl Iterator<Item = Value> {
     })
 }
 
-/// Returns the characters between two marks such as `BEGIN LICENSE` and `END LICENSE`, without what mail adds and
-/// without the dashes around the marks, which editors like to change.
+/// Returns the text between two markers such as `BEGIN LICENSE` and `END LICENSE`. Characters inserted by email
+/// software are removed, as are the dashes around the markers, which editors often alter.
 pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
     let blocks = text.split(begin).skip(1).filter_map(|rest| rest.split_once(end));
     let bare = |block: &str| -> String {

@@ -18,8 +18,8 @@ pub fn own_source<'a>(state: &'a State, user: &str) -> Option<&'a Name> {
     state.accounts.sources.get(user).or_else(|| state.accounts.users.get(user)?.slave.as_ref())
 }
 
-/// Returns the only slave that an account may report for, or `None` if it may report for any. An account that may
-/// report for none gets an empty GUID, which no slave has.
+/// Returns the only slave that an account may report for, or `None` if it is unrestricted. If the account may not
+/// report for any slave, returns an empty GUID, which matches no slave.
 pub(in crate::domain) fn own_slave(state: &State, user: &str) -> Option<SlaveId> {
     let slave = state.accounts.users.get(user)?.slave.clone();
     slave.or_else(|| state.accounts.sources.contains_key(user).then(SlaveId::default))

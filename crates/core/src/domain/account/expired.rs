@@ -4,10 +4,10 @@
 use crate::domain::name::{Hash, Map, Set};
 use crate::domain::time::Moment;
 
-/// Maximum number of hashes in one list. The oldest is forgotten first.
+/// Maximum number of hashes in one list. The oldest is evicted first.
 pub const MAX_EXPIRED: usize = 20_000;
 
-/// Maximum number of recently expired tokens.
+/// The hashes of recently expired tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExpiredTokens {
     by_hash: Map<Hash, Moment>,

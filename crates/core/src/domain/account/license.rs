@@ -38,13 +38,13 @@ pub struct AccountGrant {
     /// Kinds of data sources, and whether each is on.
     #[serde(deserialize_with = "crate::codec::collections::map")]
     pub handlers: Map<Name, bool>,
-    /// If true, users are shut out when the license expires. Otherwise they only see a notice.
+    /// If true, users are denied access when the license expires. Otherwise they only see a notice.
     pub hard_expiration: bool,
     /// True if the license can never be added again once it was removed.
     pub hard_delete: bool,
-    /// The notice after a login while the license is valid.
+    /// The notice shown at login while the license is valid.
     pub notice: Name,
-    /// The notice after a login once the license has ended.
+    /// The notice shown at login after the license has expired.
     pub notice_on_expire: Name,
 }
 
@@ -55,9 +55,9 @@ pub struct AccountLicense {
     pub number: u64,
     /// Time at which the license was last installed or removed.
     pub updated: Moment,
-    /// True if it was removed.
+    /// True if the license was removed.
     pub removed: bool,
-    /// True if it can never be added again.
+    /// True if the license cannot be reinstalled after removal.
     pub hard_delete: bool,
 }
 
@@ -194,8 +194,8 @@ pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<
     Err(Refusal::NoAccountSeat { taken, seats: seats.total })
 }
 
-/// Returns true if an account is shut out: it needs a license, one with `hard_expiration` has ended, and none is
-/// valid.
+/// Returns true if an account is denied access: it needs a license, no license is valid, and one with `hard_expiration`
+/// has expired.
 #[must_use]
 pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     if state.accounts.licenses.installed().is_empty() {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Lockouts of a user from an address, and when they end. A checkpoint holds the fields in this order.
+/// Lockouts by user and address, with their end times. Checkpoints depend on the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locks {
     ends: Map<(Name, Name), Moment>,
@@ -90,12 +90,12 @@ impl Locks {
         &self.begun
     }
 
-    /// Ends all lockouts of a user. `after` is the last record.
+    /// Ends all lockouts of a user. `after` is the position of the last record.
     pub fn unlock(&mut self, user: &Name, after: u64) {
         self.unlocked.insert(user.clone(), after);
     }
 
-    /// Forgets when a user was unlocked, because the account is gone.
+    /// Removes the unlock entry of a deleted user.
     pub fn forget_user(&mut self, user: &Name) {
         self.unlocked.remove(user);
     }
@@ -111,13 +111,13 @@ impl Locks {
         self.deadlines.get_min().map(|due| due.0)
     }
 
-    /// Returns the lockouts that end up to a moment, the earliest first: (user, address).
+    /// Returns the (user, address) pairs whose lockouts end by `to`, earliest first.
     pub fn due(&self, to: Moment) -> impl Iterator<Item = (Name, Name)> {
         let due = self.deadlines.iter().take_while(move |due| due.0 <= to);
         due.map(|(_, user, address)| (user.clone(), address.clone()))
     }
 
-    /// Locks a user out from an address until a moment. Replaces an earlier lockout.
+    /// Locks a user out from an address until the given time, replacing any earlier lockout.
     pub fn insert(&mut self, user: &Name, address: &Name, until: Moment) {
         if let Some(before) = self.ends.insert((user.clone(), address.clone()), until) {
             self.deadlines.remove(&(before, user.clone(), address.clone()));
@@ -136,7 +136,7 @@ impl Locks {
         }
     }
 
-    /// Ends a lockout: (user, address).
+    /// Ends the lockout of a (user, address) pair.
     pub fn remove(&mut self, lock: &(Name, Name)) {
         if let Some(until) = self.ends.remove(lock) {
             self.deadlines.remove(&(until, lock.0.clone(), lock.1.clone()));

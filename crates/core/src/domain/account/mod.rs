@@ -33,7 +33,7 @@ use super::{evolve, seat};
 pub const MAX_USERS: usize = 10_000;
 /// Maximum number of roles.
 pub const MAX_ROLES: usize = 1_000;
-/// Maximum number of roles of one user or group.
+/// Maximum number of roles per user or group.
 pub const MAX_ROLES_PER_USER: usize = 100;
 /// Maximum number of tokens in the cluster.
 pub const MAX_TOKENS: usize = 1_000_000;
@@ -378,7 +378,7 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_text("address", address, MAX_NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
-    // Anybody can try nonexistent names, so these must leave room for the lockouts that protect real accounts.
+    // Anybody can trigger lockouts for nonexistent users, so leave room for those that protect real accounts.
     let max = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS / 2
     } else {

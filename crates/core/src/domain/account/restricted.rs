@@ -14,8 +14,8 @@ pub fn restricted_token(state: &State, credential: Credential) -> Option<&Token>
     state.accounts.tokens.get(id).filter(|token| token.kind == TokenKind::Restricted)
 }
 
-/// Creating a user counts, because it sets a password. Taking a seat does not: the seat's token cannot create
-/// credentials either, and ends with the seat.
+/// Creating a user counts, because it sets a password. Taking a seat does not, because a seat token cannot create
+/// credentials either, and expires with the seat.
 fn creates_credential(command: &Command) -> bool {
     matches!(
         command,

@@ -22,7 +22,7 @@ enum Needs {
     RightOrSystem(Right),
     /// A right.
     Right(Right),
-    /// Being this user, or having the right.
+    /// The actor must be this user or have this right.
     Self_(Name, Right),
 }
 
@@ -33,7 +33,7 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::Node(NodeCommand::Remove { .. } | NodeCommand::Update { .. })
         | Command::UpgradeRules { .. }
         | Command::Backup(_) => Needs::RightOrSystem(Right::ManageCluster),
-        // The founder of a prepared cluster lets the other nodes in.
+        // The founding node of a prepared cluster creates tickets for the other nodes.
         Command::Ticket(_) if state.rules.founder_creates_tickets() => Needs::RightOrSystem(Right::ManageCluster),
         Command::ChangeSettings(_)
         | Command::AdoptRules { .. }
@@ -159,7 +159,7 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
     }
 }
 
-/// Returns the account, unless it is disabled or shut out by a license that ended.
+/// Returns the account, unless it is disabled or denied access because of an expired license.
 #[must_use]
 pub fn live_user<'a>(state: &'a State, name: &str) -> Option<&'a User> {
     state.accounts.users.get(name).filter(|user| !user.disabled && !license::is_shut_out(state, name, user))

@@ -14,7 +14,7 @@ use crate::domain::state::State;
 /// The rights that a seat's token never has.
 pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
 
-/// Returns the seat to which a credential is limited. Before rules version 7, none is.
+/// Returns the seat to which a credential is limited. Always `None` before rules version 7.
 #[must_use]
 pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
     let id = session_of(state, credential).filter(|_| state.rules.limits_seat_tokens())?;

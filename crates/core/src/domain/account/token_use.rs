@@ -16,10 +16,10 @@ pub const RESOLUTION_MS: u64 = 3_600_000;
 pub const MAX_USES: usize = 1_000;
 /// Lead time of the warning about a token's expiry. Tokens with a shorter lifetime cause no warning.
 pub const NOTICE_MS: u64 = 30 * DAY_MS;
-/// A token is in use for this long after its last use: a little more than a month, so that monthly jobs count.
+/// A token counts as in use for this long after its last use. This is just over a month, to cover monthly jobs.
 const IN_USE_MS: u64 = 35 * DAY_MS;
 
-/// Returns when a token was last used. A login or a seat is the first use of its own token.
+/// Returns when a token was last used. For login and seat tokens, creation counts as the first use.
 #[must_use]
 pub fn last_used(state: &State, token: &Token) -> Option<Moment> {
     let first = (state.rules.records_token_use() && !token.kind.is_api()).then_some(token.created);

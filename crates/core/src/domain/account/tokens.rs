@@ -7,7 +7,7 @@ use super::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Tokens by id, hash, owner and deadline. A checkpoint holds the fields in this order.
+/// Tokens by id, hash, owner and deadline. Checkpoints depend on the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tokens {
     by_id: Map<u64, Token>,
@@ -20,7 +20,7 @@ pub struct Tokens {
     /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`].
     #[serde(skip)]
     long_lived: Set<(Moment, u64)>,
-    /// The last recorded use, by id. A checkpoint holds it in chunks of its own.
+    /// The last recorded use of each token, by id. Checkpointed in separate chunks.
     #[serde(skip)]
     last_used: Map<u64, Moment>,
 }
@@ -68,18 +68,18 @@ impl Tokens {
         self.counts.get(user).copied().unwrap_or(0)
     }
 
-    /// Returns when the next token ends.
+    /// Returns when the next token expires.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
         self.deadlines.get_min().map(|due| due.0)
     }
 
-    /// Returns the ids of tokens that end up to a moment, the earliest first.
+    /// Returns the ids of the tokens that expire by `to`, earliest first.
     pub fn due(&self, to: Moment) -> impl Iterator<Item = u64> {
         self.deadlines.iter().take_while(move |due| due.0 <= to).map(|due| due.1)
     }
 
-    /// Returns the long-lived API tokens that end up to a moment, the earliest first.
+    /// Returns the long-lived API tokens that expire by `to`, earliest first.
     pub fn long_lived_due(&self, to: Moment) -> impl Iterator<Item = &Token> {
         self.long_lived.iter().take_while(move |due| due.0 <= to).filter_map(|due| self.get(due.1))
     }

@@ -21,14 +21,14 @@ pub struct Actor {
 /// The credential with which an actor authenticated. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Credential {
-    /// A node on its own behalf; never from a request.
+    /// A node acting on its own behalf. Never used for client requests.
     System,
-    /// The password of this version.
+    /// A password.
     Password {
         /// [`User::password_version`] at the time.
         version: u64,
     },
-    /// The token of this id.
+    /// A token.
     Token {
         /// [`Token::id`]
         id: u64,
@@ -44,9 +44,9 @@ pub enum Right {
     View,
     /// Report usage for slaves.
     ReportUsage,
-    /// Create, edit and delete pools; edit and forget slaves; activate groups.
+    /// Create, edit and delete pools; edit and remove slaves; activate groups.
     EditPools,
-    /// Install and remove licenses and make built-in grants.
+    /// Install and remove licenses, including built-in ones.
     InstallLicenses,
     /// Read a license's text.
     ReadLicenseText,
@@ -83,7 +83,7 @@ impl Right {
         Right::ManageSeats,
     ];
 
-    /// Returns the right's name in roles, as API and CLI write it.
+    /// Returns the right's name as it appears in the API and the CLI.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -166,7 +166,7 @@ pub struct Token {
     pub label: Name,
     /// The creation time.
     pub created: Moment,
-    /// The end time.
+    /// The expiry time.
     pub expires: Moment,
 }
 
@@ -199,15 +199,15 @@ pub enum UserCommand {
         /// argon2id hash in PHC form.
         password: Name,
     },
-    /// Deletes a user and its tokens.
+    /// Deletes a user and their tokens.
     DeleteUser { name: Name },
     /// Creates or replaces a role.
     PutRole { name: Name, rights: Set<Right> },
-    /// Deletes a role that nobody has.
+    /// Deletes an unused role.
     DeleteRole { name: Name },
     /// Creates a token: a login for oneself, or an API token.
     CreateToken {
-        /// The owner. For another user than the actor, [`Right::ManageUsers`] is needed.
+        /// The owner. Creating a token for another user requires [`Right::ManageUsers`].
         user: Name,
         /// SHA-256 of the token.
         hash: Hash,
@@ -217,7 +217,7 @@ pub enum UserCommand {
         /// The token's lifetime.
         ttl_ms: u64,
     },
-    /// Ends a token.
+    /// Revokes a token.
     RevokeToken {
         /// [`Token::id`]
         id: u64,
@@ -226,7 +226,7 @@ pub enum UserCommand {
     LockOut {
         /// The user name that was tried; may not exist.
         user: Name,
-        /// The address that tried.
+        /// The address that the failed logins came from.
         address: Name,
         /// The duration of the lockout.
         for_ms: u64,
@@ -247,7 +247,7 @@ pub enum UserCommand {
         /// Users to remove.
         remove: Set<Name>,
     },
-    /// Deletes a user group; its members stay.
+    /// Deletes a user group, but not its members' accounts.
     DeleteUserGroup { name: Name },
     /// Ends all lockouts of a user, and resets the count of failed logins on every node.
     UnlockUser { name: Name },
@@ -279,7 +279,7 @@ pub enum UserCommand {
 }
 
 impl UserCommand {
-    /// Returns the kind of its record in the journal.
+    /// Returns the kind of the record that this command produces.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {

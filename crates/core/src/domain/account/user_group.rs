@@ -155,7 +155,7 @@ pub(in crate::domain) fn edit(
     Ok(events)
 }
 
-/// Deletes a group; its members stay.
+/// Deletes a group, but not its members' accounts.
 pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> Result<Vec<Event>, Refusal> {
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;

@@ -34,11 +34,11 @@ pub struct Backups {
     pub keep: u32,
     /// The node that is making a backup, and when it started.
     pub running: Option<(u64, Moment)>,
-    /// Maximum number of recent backup, whether or not it succeeded.
+    /// The most recent backup, whether or not it succeeded.
     pub last: Option<Backup>,
-    /// Maximum number of recent scheduled backup.
+    /// The most recent scheduled backup.
     pub last_scheduled: Option<Backup>,
-    /// The verified backup with the newest records.
+    /// The verified backup with the latest records.
     pub good: Option<Backup>,
     /// The last record and end time of each successful scheduled backup that is still kept, oldest first.
     pub kept: Vec<(u64, Moment)>,

@@ -31,7 +31,7 @@ pub struct InitCluster {
     pub cluster_id: Name,
     /// The cluster's display name.
     pub name: Name,
-    /// The zone of its license day.
+    /// The time zone that defines the license day.
     pub zone: Name,
     /// The first node; its id is 1.
     pub node: NodeAddress,
@@ -102,7 +102,7 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
     Ok(events)
 }
 
-/// Returns the commands that a new cluster submits after [`InitCluster`]: adopting the newest rules, and installing the
+/// Returns the commands that a new cluster submits after [`InitCluster`]: adopting the latest rules, and installing the
 /// default built-in licenses. They are separate so that the outcome of [`InitCluster`] never changes.
 #[must_use]
 pub fn initial_commands() -> Vec<Command> {
@@ -127,7 +127,7 @@ pub(super) fn initialized(
     state.nodes.next = 1;
 }
 
-/// Adopts newer rules. The accepting node has checked that all members know them. Repeating the command changes
+/// Adopts newer rules. The accepting node has checked that all members support them. Repeating the command changes
 /// nothing.
 pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
     if rules <= state.rules {

@@ -39,7 +39,7 @@ pub struct Ticket {
     pub node: u64,
     /// SHA-256 of the ticket's secret.
     pub hash: Hash,
-    /// The end time.
+    /// The expiry time.
     pub expires: Moment,
 }
 
@@ -59,7 +59,7 @@ pub struct Nodes {
 pub enum TicketCommand {
     /// Creates a ticket and assigns a new node id to it.
     Create(CreateTicket),
-    /// Ends a ticket that was not used.
+    /// Revokes an unused ticket.
     Revoke {
         /// The node id that the ticket reserves.
         node: u64,
@@ -87,7 +87,7 @@ pub enum NodeCommand {
     Update { node: u64, address: NodeAddress },
 }
 
-/// Uses a ticket.
+/// A request to join the cluster with a ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinNode {
     /// The id that the ticket names.
@@ -98,7 +98,7 @@ pub struct JoinNode {
     pub address: NodeAddress,
 }
 
-/// Maximum number of tickets that are open at once.
+/// Maximum number of outstanding tickets.
 pub const MAX_TICKETS: usize = 100;
 /// Maximum lifetime of a ticket.
 pub const MAX_TICKET_MS: u64 = 7 * 24 * 3_600_000;

@@ -36,9 +36,9 @@ pub struct RestoreCluster {
     /// The only node's id.
     pub node: u64,
     pub address: NodeAddress,
-    /// True if all tokens end, also those of logins.
+    /// True if all tokens are revoked, including login tokens.
     pub end_tokens: bool,
-    /// The time by the node's clock.
+    /// The current time according to the node's clock.
     pub now: Moment,
 }
 

@@ -238,8 +238,8 @@ fn seats_back(state: &mut State, back: Back) {
     }
 }
 
-/// Revives licenses that have not really expired yet. Built-in licenses are shifted, because they run from their
-/// installation.
+/// Revives licenses that have not really expired yet. Built-in licenses are shifted instead, because their term starts
+/// at installation.
 fn licenses_back(state: &mut State, back: Back) {
     state.licensing.deadlines.clear();
     let licenses: Vec<Arc<License>> = state.licensing.licenses.values().cloned().collect();

@@ -165,8 +165,8 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
 }
 
-/// Returns true if any account, or any holder of a seat, can cause such audit records at will. Returning a seat and
-/// revoking a token are always allowed: each ends something that was counted when it began.
+/// Returns true if any account or seat holder can generate this kind of audit record at will. Returning a seat and
+/// revoking a token are always allowed, because taking the seat or creating the token was already counted.
 const fn is_self_service(kind: CommandKind) -> bool {
     use CommandKind::{BorrowSeat, ChangePassword, ClaimSeat, CloseSession, CreateToken, SubmitJob, TakeSeat};
     matches!(kind, CreateToken | ChangePassword | TakeSeat | ClaimSeat | BorrowSeat | SubmitJob | CloseSession)
@@ -187,7 +187,7 @@ pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal>
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
 }
 
-/// Returns the accounts that a limit has refused on the current day, by name.
+/// Returns the accounts that have hit a limit today, ordered by name.
 pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
     state.fair_use.accounts.iter().filter_map(|(user, spent)| {
         let is_full = spent.journal_bytes >= MAX_JOURNAL_BYTES && check_journal(state, user).is_err();

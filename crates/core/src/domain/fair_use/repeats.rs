@@ -21,8 +21,8 @@ use crate::domain::state::State;
 
 /// Maximum number of audit records of an account in a day that have the same command, object and result.
 pub const MAX_REPEATS: u32 = 100;
-/// Maximum number of bytes of such audit records of an account in a day, whether they are alike or not: about 4,000
-/// refusals.
+/// Maximum total size of an account's repeatable audit records per day, whether or not they are similar. This is about
+/// 4,000 refusals.
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
 /// Maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
@@ -38,7 +38,7 @@ pub struct RefusalCount {
     pub user: Name,
     /// The command that was refused.
     pub kind: CommandKind,
-    /// The first of the refusals. The others have the same variant and seat type, but may have other numbers.
+    /// The first of the refusals. The others have the same variant and seat type, but their values may differ.
     pub refusal: Refusal,
     pub count: u64,
 }

@@ -14,8 +14,8 @@ use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::State;
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
-/// Maximum number of bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles gets
-/// exact values.
+/// Maximum number of bytes per slave and day (8 PiB). Clients that parse JSON numbers as doubles get exact values up to
+/// this limit.
 pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
 /// Maximum number of bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. Each day
 /// accepts reports for four days, so one account can fill at most a quarter of the day's 64-bit total.
@@ -24,12 +24,12 @@ pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
 pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
 /// Maximum number of report ids of an unbound account in an hour.
 pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
-/// Maximum number of report ids in the cluster. An id is kept for two hours, so one account holds those of three hours
-/// at most.
+/// Maximum number of report ids in the cluster. An id is kept for two hours, so one account holds at most three hours'
+/// worth.
 pub const MAX_IDS: usize = 4 * MAX_IDS_PER_ACCOUNT as usize;
-/// Up to this many slaves in the cluster, an account may add any number.
+/// Number of slaves in the cluster below which accounts may add slaves without limit.
 pub const MAX_SLAVES: u64 = 2_000_000;
-/// Maximum number of slaves that an account adds in a day beyond that.
+/// Maximum number of slaves that an account may add per day once the cluster has reached [`MAX_SLAVES`].
 pub const MAX_EXTRA_SLAVES: u64 = 10_000;
 
 const HOUR_MS: u64 = 3_600_000;

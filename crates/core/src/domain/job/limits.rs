@@ -16,20 +16,20 @@ use crate::domain::state::State;
 pub struct SeatLimits {
     /// The seat type.
     pub seat_type: Name,
-    /// Maximum number of users that hold a seat or wait for one at once, however many each holds.
+    /// Maximum number of concurrent users who hold or wait for a seat, regardless of how many seats each one holds.
     pub users: Option<u64>,
-    /// Maximum number of legal holds that run or wait at once.
+    /// Maximum number of running or queued legal holds.
     pub holds: Option<u64>,
 }
 
-/// Checks what a license limits.
+/// Validates the seat limits in a license.
 pub(in crate::domain) fn check_term(limits: &SeatLimits) -> Result<(), Refusal> {
     check_name("seat type", &limits.seat_type)?;
     check_range("concurrent users", limits.users.unwrap_or(1), 1, MAX_SEATS_PER_TERM)?;
     check_range("legal holds", limits.holds.unwrap_or(0), 0, MAX_SEATS_PER_TERM)
 }
 
-/// Recomputes the limits that a license names.
+/// Recomputes the limits of the seat types that a license restricts.
 pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
     let seat_types: Set<Name> = license.seat_limits().map(|limits| limits.seat_type.clone()).collect();
     for seat_type in seat_types {
@@ -52,7 +52,7 @@ pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
     }
 }
 
-/// Recomputes the limits that licenses with this key name.
+/// Recomputes the limits that depend on licenses signed with this key.
 pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     let of_key = state.licensing.licenses.values().filter(|license| license.key.as_ref() == Some(key));
     let limiting: Vec<Arc<License>> =
@@ -60,8 +60,8 @@ pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     limiting.iter().for_each(|license| refresh(state, license));
 }
 
-/// Refuses a seat or a queue entry beyond the concurrent users that a license allows. A user who already has one may
-/// have more.
+/// Refuses a seat or queue entry that would exceed the licensed number of concurrent users. A user who already has one
+/// is not counted again.
 pub(in crate::domain) fn check_user(state: &State, seat_type: &Name, user: &Name) -> Result<(), Refusal> {
     let Some(limit) = state.jobs.limits.get(seat_type).and_then(|limits| limits.users) else { return Ok(()) };
     let is_in = state.seats.per_user.contains_key(&(user.clone(), seat_type.clone()));
@@ -72,8 +72,8 @@ pub(in crate::domain) fn check_user(state: &State, seat_type: &Name, user: &Name
     Err(Refusal::ConcurrentUsers { seat_type: seat_type.clone(), users, limit })
 }
 
-/// Refuses a legal hold beyond the limit. For an audited seat type it also refuses jobs that do not say how much they
-/// read, and jobs that would exceed the audit threshold of the open license day.
+/// Refuses a legal hold that would exceed the limit. For an audited seat type, also refuses jobs that do not state how
+/// much data they read, and jobs that would exceed today's audit threshold.
 pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Result<(), Refusal> {
     let jobs = &*state.jobs;
     let seat_type = &session.seat_type;
@@ -95,7 +95,7 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
     Ok(())
 }
 
-/// Bytes that audited jobs of a type have read on the open license day.
+/// Returns the number of bytes that audited jobs of a seat type have read today.
 #[must_use]
 pub fn audited(state: &State, seat_type: &str) -> u64 {
     let (day, bytes) = state.jobs.audited.get(seat_type).copied().unwrap_or_default();

@@ -24,8 +24,8 @@ use super::time::Moment;
 
 /// Maximum number of running and queued jobs in a session. Each change to a job visits the others.
 pub const MAX_JOBS_PER_SESSION: usize = 100;
-/// Maximum number of jobs of one account, including ended ones whose result is remembered. Before rules version 8, of
-/// all accounts together.
+/// Maximum number of jobs per account, including finished jobs whose result is still kept. Before rules version 8, the
+/// limit applied to the whole cluster.
 pub const MAX_JOBS_PER_ACCOUNT: usize = 100_000;
 /// Maximum number of jobs in the cluster since rules version 8, so that one account leaves room for the others.
 pub const MAX_JOBS: usize = 2 * MAX_JOBS_PER_ACCOUNT;
@@ -37,9 +37,9 @@ pub const RESULT_MS: u64 = 5 * 60_000;
 /// The kind of a job. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
-    /// Reads and prepares data: its bytes are audited where the license says so.
+    /// Reads and prepares data. The bytes read are audited if the license requires it.
     Processing,
-    /// Keeps a legal hold: the license says how many there may be at once.
+    /// Maintains a legal hold. The license limits how many can exist at once.
     LegalHold,
 }
 
@@ -113,7 +113,7 @@ pub struct NewJob {
 pub enum JobCommand {
     /// Submits a job: it runs at once, or waits for a worker.
     Submit(Box<NewJob>),
-    /// Cancels a job that runs or waits.
+    /// Cancels a running or queued job.
     Cancel {
         /// [`Job::key`]
         key: Name,
@@ -121,13 +121,13 @@ pub enum JobCommand {
     /// Ends the actor's own session when its jobs are done, or at once if there are none.
     Close {
         session: u64,
-        /// True if ended jobs are ignored. If not, the session stays until their results are forgotten.
+        /// True if finished jobs are ignored. Otherwise, the session stays open until their results expire.
         ignore_done: bool,
     },
 }
 
 impl JobCommand {
-    /// Returns the kind of its record in the journal.
+    /// Returns the kind of the record that this command produces.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {
@@ -138,10 +138,10 @@ impl JobCommand {
     }
 }
 
-/// An event of a job. New variants go at the end.
+/// A job event. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobEvent {
-    /// A job was submitted, and runs or waits.
+    /// A job was submitted, and is now running or queued.
     Asked { job: Box<Job> },
     /// A queued job began to run.
     Begun {
@@ -235,7 +235,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
     Ok(events)
 }
 
-/// Extends a session's lease until one lease after the end of its job: nobody loses a seat during a job.
+/// Extends a session's lease to one lease period after its job ends, so that the seat is not lost during the job.
 fn extend_lease(state: &State, session: &Session, ends: Moment) -> Option<Event> {
     let until = ends.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms);
     let longer = !session.borrowed && until > session.ends;
@@ -281,7 +281,7 @@ fn end_job(state: &State, job: &Job, at: Moment, cancelled: bool) -> Vec<Event> 
     events
 }
 
-/// Events of the first job whose deadline has passed: it ends, or its result is forgotten.
+/// Returns the events for the first job whose deadline has passed. Either the job ends or its result expires.
 pub(super) fn due(state: &State, at: Moment) -> Option<Vec<Event>> {
     let (_, id) = *state.jobs.deadlines.get_min().filter(|due| due.0 <= at)?;
     let job = state.jobs.jobs.get(&id)?;

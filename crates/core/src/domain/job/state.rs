@@ -12,13 +12,13 @@ use crate::domain::time::{Day, Moment};
 pub struct Jobs {
     /// The last id given to a job.
     pub last: u64,
-    /// Jobs that run, wait, or have ended and are still kept.
+    /// Running and queued jobs, and finished jobs whose result is still kept.
     pub jobs: Map<u64, Arc<Job>>,
     /// Sessions that end when their jobs do, and whether ended jobs are ignored.
     pub closing: Map<u64, bool>,
     /// By seat type: bytes that audited jobs have read on a license day.
     pub audited: Map<Name, (Day, u64)>,
-    /// By seat type: what its licenses limit besides seats and workers.
+    /// License limits other than seats and workers, by seat type.
     pub limits: Map<Name, SeatLimits>,
 
     /// Jobs by key. This field and those below are derived from the ones above.
@@ -27,14 +27,14 @@ pub struct Jobs {
     pub by_session: Set<(u64, u64)>,
     /// The times at which running jobs end and the results of finished jobs expire.
     pub deadlines: Set<(Moment, u64)>,
-    /// By seat type: legal holds that run or wait.
+    /// Number of running or queued legal holds, by seat type.
     pub holds: Map<Name, u64>,
     /// Number of jobs per user, including finished jobs whose result is still kept.
     pub per_user: Map<Name, u64>,
 }
 
 impl Jobs {
-    /// Returns true if there were never any jobs or limits: then a checkpoint has no chunk for them.
+    /// Returns true if there were never any jobs or limits, in which case checkpoints omit the chunk.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last == 0 && self.limits.is_empty()
@@ -52,12 +52,12 @@ impl Jobs {
         ids.filter_map(|(_, id)| self.jobs.get(id)).map(AsRef::as_ref)
     }
 
-    /// Returns a session's jobs that run or wait.
+    /// Returns a session's running and queued jobs.
     pub fn open_of(&self, session: u64) -> impl Iterator<Item = &Job> {
         self.of_session(session).filter(|job| job.is_open())
     }
 
-    /// Returns how many jobs of a session run.
+    /// Returns the number of running jobs in a session.
     #[must_use]
     pub fn running(&self, session: u64) -> usize {
         self.of_session(session).filter(|job| job.stage == Stage::Running).count()

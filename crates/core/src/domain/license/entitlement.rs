@@ -98,7 +98,7 @@ impl<'a> Entitlement<'a> {
     }
 }
 
-/// Returns the copy of a removed license that the current day still needs, which is `None` unless it expired today.
+/// Returns the copy of a removed license that is kept for the rest of the day, or `None` unless it expired today.
 #[must_use]
 pub fn kept_after_removal(state: &State, license: &License, kept: &[Arc<License>]) -> Option<Arc<License>> {
     let expired_today = license.expires <= state.now && end_of(license.expires) > state.calendar.starts[0];

@@ -88,8 +88,8 @@ const BASIC: &str = "basic";
 /// The types that a trial may be of.
 pub const TRIAL_KINDS: [&str; 4] = ["enterprise", "gold", "platinum", "trial"];
 
-/// Returns the license's product, if that has one license at a time, or `None` for licenses that can be installed side
-/// by side.
+/// Returns the license's product if that product allows only one license at a time, or `None` for licenses that can be
+/// installed side by side.
 #[must_use]
 pub fn product_of(license: &License) -> Option<Format> {
     match license.format {
@@ -102,7 +102,7 @@ pub fn product_of(license: &License) -> Option<Format> {
     }
 }
 
-/// Returns the license in force of a product, expired or not.
+/// Returns a product's active license, even if it has expired.
 #[must_use]
 pub fn in_force(state: &State, product: Format) -> Option<&License> {
     state.licensing.licenses.values().find(|license| product_of(license) == Some(product)).map(AsRef::as_ref)
@@ -130,7 +130,7 @@ pub(in crate::domain) fn replace(state: &State, request: &ReplaceLicense) -> Res
     install(state, license)
 }
 
-/// Checks that the license is valid now, because a license in force must count.
+/// Checks that the license is valid now, because it takes effect immediately.
 pub(in crate::domain) fn check_time(state: &State, license: &License) -> Result<(), Refusal> {
     if license.starts > state.now {
         return Err(Refusal::NotYetValid { starts: license.starts });
@@ -175,8 +175,8 @@ fn is_downgrade(from: &str, to: &str) -> bool {
     matches!(to, Some(Mode::Gold | Mode::Standard | Mode::Basic)) && mode_of(from) != to
 }
 
-/// Returns true if the license allows what is in use: limits first, then features, as the product's documentation has
-/// it.
+/// Checks that the license allows everything that is in use. Limits are checked before features, as in the product's
+/// documentation.
 fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
     for term in license.levels() {
         let used = in_use.iter().find(|level| level.name == term.level).map_or(0, |level| level.value);
@@ -235,7 +235,7 @@ pub(in crate::domain) fn fall_back(state: &State, gone: &License) -> Option<Even
     falls.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
 }
 
-/// Returns a built-in license of Elasticsearch, with the type that it usually has.
+/// Returns a built-in Elasticsearch license with its default type.
 pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License {
     let trial = grant == BuiltinGrant::ElasticTrial;
     License {
@@ -256,7 +256,7 @@ pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License 
     }
 }
 
-/// Returns the limits of a built-in license of a type: the product's own numbers.
+/// Returns the limits of a built-in license of this type. They match those of the original product.
 fn limits(kind: &str) -> Vec<Term> {
     let level = if mode_of(kind) == Some(Mode::Enterprise) { "resource_units" } else { "nodes" };
     vec![Term::Level(LevelLimit { level: level.into(), limit: Some(GRANTED) })]

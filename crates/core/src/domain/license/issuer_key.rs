@@ -34,12 +34,12 @@ pub struct TrustedKey {
     pub distrusted: Option<Moment>,
 }
 
-/// Maximum number of keys that are kept, distrusted ones too: an operator has a handful.
+/// Maximum number of stored keys, including distrusted ones. A typical cluster has only a few.
 pub const MAX_ISSUER_KEYS: usize = 1_000;
 /// Maximum length of a public key: an RSA-2048 key in DER is 294 bytes.
 const MAX_PUBLIC_KEY_BYTES: usize = 1_024;
 
-/// Returns the id that a public key has.
+/// Returns the id of a public key.
 #[must_use]
 pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
     let prefix = match algorithm {
@@ -49,7 +49,7 @@ pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
     format!("{prefix}:{}", hex(&sha256(&[public])[..8])).into()
 }
 
-/// Trusts a key. One that was distrusted may be trusted again; its licenses count again.
+/// Trusts a key. If the key was distrusted earlier, its licenses become valid again.
 pub(in crate::domain) fn trust(state: &State, key: &TrustedKey) -> Result<Vec<Event>, Refusal> {
     check_text("label", &key.label, MAX_NAME_CHARS)?;
     if key.public.len() > MAX_PUBLIC_KEY_BYTES || key.id != key_id(key.algorithm, &key.public) {

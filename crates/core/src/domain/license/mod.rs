@@ -34,7 +34,7 @@ use super::state::State;
 use super::time::{Moment, NEVER};
 use super::{job, pool, seat};
 
-/// SHA-256 over the license's signed bytes: its content hash. Built-in grants: over their name.
+/// A license's content hash: the SHA-256 of its signed bytes, or of its name if it is built in.
 pub type LicenseId = Hash;
 
 /// The document format of a license. New variants go at the end.
@@ -65,7 +65,7 @@ pub enum BuiltinGrant {
     SplunkForwarder,
     /// Splunk download trial: 500 MB a day for 60 days, once in a cluster's life.
     SplunkTrial,
-    /// Elasticsearch's self-generated basic license: 1,000 nodes, without an end.
+    /// Elasticsearch's self-generated basic license: 1,000 nodes, with no expiry.
     ElasticBasic,
     /// Elasticsearch's trial: 30 days, once in a cluster's life.
     ElasticTrial,
@@ -80,11 +80,11 @@ pub struct License {
     pub format: Format,
     /// The trusted key whose signature was verified; `None` for built-in grants only.
     pub key: Option<Name>,
-    /// The document as it was given, byte for byte. It is valuable, so only users with the right for it may see it.
+    /// The document exactly as it was submitted. It is sensitive, so reading it requires a separate right.
     pub text: Arc<str>,
     /// The name that the issuer chose.
     pub label: Name,
-    /// Whom it was issued to; may be empty.
+    /// The licensee; may be empty.
     pub owner: Name,
     /// The kind of license, as the format names it, such as `enterprise`.
     pub kind: Name,
@@ -101,11 +101,12 @@ pub struct License {
     pub terms: Vec<Term>,
     /// The installation time. Set by `decide`.
     pub installed: Moment,
-    /// True if its end has been recorded. A license whose end has passed counts as expired even before that.
+    /// True if the expiry has been recorded. A license counts as expired as soon as its end has passed, even before
+    /// then.
     pub expired: bool,
 }
 
-/// One thing that a license entitles to. New variants go at the end.
+/// An entitlement or restriction in a license. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Term {
     /// Metered volume.
@@ -120,9 +121,9 @@ pub enum Term {
     Level(LevelLimit),
     /// Features that belong to no stack.
     Features(#[serde(deserialize_with = "crate::codec::collections::set")] Set<Name>),
-    /// The name of the only cluster that may install it.
+    /// The name of the only cluster on which the license may be installed.
     Cluster(Name),
-    /// The license's number among the issues of its series.
+    /// The license's revision number within its series.
     Issue(IssueOrder),
     /// Restrictions on the vendor's program. Since rules version 7.
     Program(ProgramTerms),
@@ -181,7 +182,7 @@ pub enum LicenseStatus {
     Untrusted,
 }
 
-/// Maximum number of licenses that are installed at once, because a stack is recomputed from all of them.
+/// Maximum number of installed licenses. Recomputing a stack visits all of them.
 pub const MAX_LICENSES: usize = 1_000;
 /// Maximum length of a document, in bytes.
 pub const MAX_LICENSE_BYTES: usize = 256 << 10;
@@ -192,16 +193,16 @@ const MAX_TERMS_BEFORE_RULES_7: usize = 16;
 pub(super) const MAX_NAMES_PER_TERM: usize = 1_000;
 /// Maximum length of the warning window, in days: a leap year.
 pub const MAX_WINDOW_DAYS: u32 = 366;
-/// The feature of a license that forgives warnings.
+/// The feature that marks a license as a reset license, which clears warnings.
 pub const RESET_FEATURE: &str = "ResetWarnings";
 
 impl License {
-    /// Returns the metered volumes that it entitles to.
+    /// Returns the metered volumes that the license grants.
     pub fn meters(&self) -> impl Iterator<Item = &Meter> {
         self.terms.iter().filter_map(|term| if let Term::Meter(meter) = term { Some(meter) } else { None })
     }
 
-    /// Returns the seats that it entitles to.
+    /// Returns the seats that the license grants.
     pub fn seat_grants(&self) -> impl Iterator<Item = &SeatGrant> {
         self.terms.iter().filter_map(|term| if let Term::Seats(grant) = term { Some(grant) } else { None })
     }
@@ -217,7 +218,7 @@ impl License {
         self.terms.iter().filter_map(|term| if let Term::SeatLimits(limits) = term { Some(limits) } else { None })
     }
 
-    /// Returns the gauges that it limits.
+    /// Returns the license's limits on gauges.
     pub fn levels(&self) -> impl Iterator<Item = &LevelLimit> {
         self.terms.iter().filter_map(|term| if let Term::Level(level) = term { Some(level) } else { None })
     }
@@ -255,20 +256,21 @@ impl License {
     }
 }
 
-/// Installs a license whose signature the accepting node has verified, if its key is trusted now. If the product has
-/// one license at a time, it replaces the license in force; this command needs no acknowledgement of what is lost.
+/// Installs a license whose signature the accepting node has verified, if its key is still trusted. If the product
+/// allows only one license at a time, the active one is replaced. This command does not require acknowledging lost
+/// features.
 pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Refusal> {
     let license = checked(state, license)?;
     if in_force::product_of(&license).is_some() {
         in_force::check_time(state, &license)?;
         return in_force::install(state, license);
     }
-    // A numbered issue immediately and permanently replaces lower ones, so it must be valid now.
+    // A numbered revision immediately and permanently replaces earlier ones, so it must be valid now.
     if state.rules.has_extended_licenses() && license.is_numbered() {
         in_force::check_time(state, &license)?;
     }
     check_not_expired(state, &license)?;
-    // The pools of the old license stay, because the new one is another issue of it.
+    // The pools of the old license stay, because the new license is a revision of it.
     let superseded = revocation::superseded(state, &license).into_iter();
     let events: Vec<Event> = superseded.map(|old| Event::LicenseRemoved { license: old.id }).collect();
     let added = add(state, license, events.len())?;
@@ -324,7 +326,7 @@ pub(super) fn grant(state: &State, grant: BuiltinGrant) -> Result<Vec<Event>, Re
     add(state, grant.license(state.now), 0)
 }
 
-/// Returns the events that install a checked license, if the same record removes `leaving` others.
+/// Returns the events that install a checked license. `leaving` is the number of licenses that the same record removes.
 pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec<Event>, Refusal> {
     if state.licensing.licenses.contains_key(&license.id) {
         return Err(Refusal::LicenseExists { license: license.id });
@@ -345,8 +347,8 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
     Ok(events)
 }
 
-/// Returns the events that follow when a license starts to count. Its group is activated if the active group has no
-/// license that counts. A reset license cancels the warnings of the closed days.
+/// Returns the events that follow when a license becomes valid. Its group is activated if the active group has no valid
+/// license. A reset license clears the warnings of closed days.
 fn consequences(state: &State, license: &License) -> Vec<Event> {
     let mut events = Vec::new();
     if let Some(meter) = license.meters().find(|meter| meter.group != state.licensing.active_group)
@@ -376,7 +378,7 @@ pub(super) fn installed(state: &mut State, license: &License) {
     seat::cover::license_changed(state, license);
 }
 
-/// Adds the deadlines that a license still has.
+/// Schedules a license's upcoming deadlines.
 pub(super) fn schedule(state: &mut State, license: &License) {
     if license.starts > state.now {
         state.licensing.deadlines.insert((license.starts, license.id));
@@ -411,7 +413,7 @@ pub(super) fn refresh(state: &mut State, license: &License) {
     job::limits::refresh(state, license);
 }
 
-/// Recomputes what licenses of this key add to.
+/// Recomputes everything that depends on licenses signed with this key.
 pub(super) fn refresh_of_key(state: &mut State, key: &Name) {
     stack::refresh_of_key(state, key);
     seat::types::refresh_of_key(state, key);

@@ -6,7 +6,7 @@ use crate::domain::evolve;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// Returns the latest start that is still to come among the licenses that a change adds or removes.
+/// Returns the latest future start date among the licenses that a change adds or removes.
 #[must_use]
 pub fn later_start(before: &State, after: &State) -> Option<Moment> {
     let old = &before.licensing.licenses;
@@ -15,7 +15,7 @@ pub fn later_start(before: &State, after: &State) -> Option<Moment> {
     changed.map(|(_, license)| license.starts).max().filter(|starts| *starts > after.now)
 }
 
-/// Today's use, pools and sessions under the licenses that are valid from a moment on.
+/// Returns a state with today's usage, pools and sessions, but with the licenses that are valid at `at`.
 #[must_use]
 pub fn as_of(state: &State, at: Moment) -> State {
     // Move past any bridged second, and start a new day, so that expired licenses no longer count.

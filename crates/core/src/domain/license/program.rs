@@ -40,8 +40,8 @@ impl License {
         self.terms.iter().any(is_own)
     }
 
-    /// Returns the series of a native license. It has the key in its name, so that nobody replaces another issuer's
-    /// license.
+    /// Returns the series of a native license. The name includes the signing key, so that one issuer cannot replace
+    /// another's license.
     #[must_use]
     pub fn series(&self) -> Option<Name> {
         let key = self.key.as_ref().filter(|_| self.format == Format::Native)?;
@@ -62,8 +62,8 @@ pub fn of_type<'a>(state: &'a State, seat_type: &'a Name, status: LicenseStatus)
     })
 }
 
-/// Returns the longest borrow that the vendor of a seat type allows, or `None` if no valid license of it is bound to a
-/// site.
+/// Returns the longest borrow that the vendor allows for a seat type, or `None` if the type has no valid site-bound
+/// license.
 #[must_use]
 pub fn longest_borrow_ms(state: &State, seat_type: &Name) -> Option<u64> {
     of_type(state, seat_type, LicenseStatus::Valid).filter_map(License::program).map(|terms| terms.borrow_ms).min()

@@ -10,16 +10,16 @@ use crate::domain::state::State;
 
 /// Maximum number of revoked licenses. Revocation corrects an issuer's mistakes, so it is rare.
 const MAX_REVOKED: usize = 10_000;
-/// Maximum number of licenses whose highest issue is remembered.
+/// Maximum number of licenses whose latest revision is remembered.
 const MAX_SERIES: usize = 10_000;
 
-/// Refuses a license that was revoked, or that a higher issue has superseded.
+/// Refuses a license that was revoked, or superseded by a later revision.
 pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), Refusal> {
     let series = (license.format, license.issue.clone());
     if state.licensing.revoked.contains(&license.id) || state.licensing.revoked_series.contains(&series) {
         return Err(Refusal::LicenseRevoked { license: license.id });
     }
-    // A native license without a number is issue 0 of its series.
+    // A native license without a number is revision 0 of its series.
     let unnumbered = license.series().filter(|_| state.rules.has_extended_licenses() && !license.is_numbered());
     if let Some(newest) = unnumbered.and_then(|series| state.licensing.issues.get(&(license.format, series))) {
         return Err(Refusal::LicenseSuperseded { number: 0, newest: *newest });
@@ -36,7 +36,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     Ok(())
 }
 
-/// Returns the license's numbers among the issues of its series.
+/// Returns the license's series and revision numbers.
 fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_ {
     license.terms.iter().filter_map(|term| match term {
         Term::Issue(issue) => Some(((license.format, issue.series.clone()), issue.number)),
@@ -48,7 +48,7 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
 /// Returns the installed licenses that this one supersedes.
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
     let mine: Vec<_> = issues(license).collect();
-    // No higher issue can be installed at this point. An issue that was signed twice must not count twice.
+    // A later revision cannot be present at this point. A revision that was signed twice must not count twice.
     let own_series = license.series().filter(|_| state.rules.has_extended_licenses() && license.is_numbered());
     let below = |other: &License| {
         if own_series.is_some() {
@@ -59,8 +59,8 @@ pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> 
     state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| below(other)).collect()
 }
 
-/// Revokes a license forever, installed or not. With `series`, revokes every issue of an installed one, by the
-/// issuer's own id.
+/// Revokes a license permanently, whether or not it is installed. With `series`, the license must be installed, and all
+/// licenses with the same issuer-assigned id are revoked too.
 pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> Result<Vec<Event>, Refusal> {
     let installed = state.licensing.licenses.get(id);
     let in_series = installed.filter(|license| series && !license.issue.is_empty());
@@ -90,7 +90,7 @@ pub(in crate::domain) fn revoked(state: &mut State, id: &LicenseId, series: Opti
     }
 }
 
-/// Remembers the highest issue of each series.
+/// Remembers the latest revision of each series.
 pub(in crate::domain) fn installed(state: &mut State, license: &License) {
     for (series, number) in issues(license) {
         let newest = state.licensing.issues.get(&series).copied().unwrap_or(0).max(number);

@@ -47,7 +47,7 @@ pub struct Stack {
     pub id: Name,
     /// The stack's group.
     pub group: Name,
-    /// The label of its first counting license.
+    /// The label of the stack's first valid license.
     pub label: Name,
     /// The kind of the stack's licenses.
     pub kind: Name,
@@ -94,7 +94,7 @@ pub fn group_of_stack(stack: &str) -> Option<&'static str> {
     }
 }
 
-/// Activates a group. If the group has no stack yet but a built-in license, installs that too.
+/// Activates a group. If the group has no stack yet and a built-in license exists for it, installs that license too.
 pub(in crate::domain) fn activate(state: &State, group: &Name) -> Result<Vec<Event>, Refusal> {
     let Some(known) = find_group(group) else { return Err(Refusal::NoSuchGroup { group: group.clone() }) };
     if *state.licensing.active_group == *known {
@@ -139,8 +139,8 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
     }
 }
 
-/// Returns true if a license that adds to a stack of this group counts now. One in its bridged second gives way to a
-/// renewal in another group.
+/// Returns true if this group has a valid license. A license in its bridged second yields to a renewal in another
+/// group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
         license.meters().any(|meter| *meter.group == *group) && license.status(state, state.now) == LicenseStatus::Valid
@@ -156,8 +156,8 @@ pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     }
 }
 
-/// Recomputes a stack from the installed licenses and the current time. A stack that neither a license nor a pool names
-/// is removed; what it has used today stays in the day's totals.
+/// Recomputes a stack from the installed licenses and the current time. A stack with neither licenses nor pools is
+/// removed, but its usage stays in today's totals.
 pub(in crate::domain) fn refresh(state: &mut State, id: &Name) {
     recompute(state, id);
     state.licensing.active_stacks = active(state);
@@ -211,8 +211,8 @@ fn recompute(state: &mut State, id: &Name) {
     state.licensing.stacks.insert(id.clone(), stack);
 }
 
-/// Removes a stack that has no licenses. If it still has pools, it stays, without features. `quota_bytes` is what
-/// removed licenses still give today.
+/// Removes a stack that has no licenses. If it still has pools, it is kept without features. `quota_bytes` is the quota
+/// that removed licenses still contribute today.
 fn clear(state: &mut State, id: &Name, quota_bytes: u64) {
     let today = state.calendar.today;
     if state.pools.by_name.values().any(|pool| pool.stack == *id) {

@@ -19,7 +19,7 @@ pub struct Licensing {
     pub licenses: Map<LicenseId, Arc<License>>,
     /// The upcoming starts and ends of licenses.
     pub deadlines: Set<(Moment, LicenseId)>,
-    /// Built-in grants that were made. Trials can be made only once in a cluster.
+    /// The built-in licenses that have been installed. A trial can be installed only once per cluster.
     pub grants_used: Set<BuiltinGrant>,
     /// True if the group of Splunk's trial was active and then left: it cannot be activated again. For Elasticsearch's
     /// trial see `license::in_force::is_trial_available`.
@@ -33,10 +33,10 @@ pub struct Licensing {
     /// Licenses that were revoked forever.
     #[serde(skip)]
     pub revoked: Set<LicenseId>,
-    /// Licenses of which every issue was revoked: the format, and the issuer's own id.
+    /// Licenses whose revisions were all revoked, by format and issuer-assigned id.
     #[serde(skip)]
     pub revoked_series: Set<(Format, Name)>,
-    /// The highest issue of each license whose issues are numbered. A lower issue cannot be installed.
+    /// The latest revision of each license that has numbered revisions. Earlier revisions cannot be installed.
     #[serde(skip)]
     pub issues: Map<(Format, Name), u64>,
     /// Licenses that expired on the current day and were removed afterwards, without their text. They count for that

@@ -21,12 +21,12 @@ pub struct LevelLimit {
     pub limit: Option<u64>,
 }
 
-/// The number of an issue of a license. A higher issue supersedes the lower ones, which cannot be installed again.
+/// The revision number of a license. A later revision supersedes earlier ones, which cannot be installed again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssueOrder {
-    /// The issuer's name for the license, the same in all its issues.
+    /// The issuer's name for the license, which is the same in all revisions.
     pub series: Name,
-    /// Counts up.
+    /// Increases with each revision.
     pub number: u64,
 }
 

@@ -10,7 +10,7 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// Midnight is at a full quarter of an hour in every time zone.
+/// In every time zone, midnight falls on a quarter hour in UTC.
 const QUARTER_HOUR_MS: u64 = 15 * 60_000;
 
 /// Returns the start of the second that holds this moment, if that second is 23:59:59 at some offset from UTC.
@@ -25,13 +25,13 @@ pub fn end_of(expires: Moment) -> Moment {
 }
 
 impl License {
-    /// Returns the first moment at which it is no longer valid, by the rules in force.
+    /// Returns the first moment at which the license is no longer valid, under the current rules.
     #[must_use]
     pub fn ends(&self, state: &State) -> Moment {
         if state.rules.covers_last_day() { end_of(self.expires) } else { self.expires }
     }
 
-    /// Returns an amount that it grants, from its start or its installation, whichever is later.
+    /// Returns a grant of `amount` that begins at the license's start or installation, whichever is later.
     #[must_use]
     pub fn grant(&self, amount: u64) -> Grant {
         Grant { starts: self.starts.max(self.installed), expires: self.expires, amount }

@@ -41,7 +41,7 @@ pub fn pool_days(state: &State, pool: PoolUid) -> Vec<Day> {
     state.pools.histories.get(&pool).map(|history| counting_days(state, history).to_vec()).unwrap_or_default()
 }
 
-/// Returns a pool's days over its quota that count: those within its stack's window, and after the last reset.
+/// Returns the days over quota that count against a pool: those within its stack's window and after the last reset.
 #[must_use]
 pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [Day] {
     if history.over_days.is_empty() {
@@ -91,7 +91,7 @@ pub fn affects_all(state: &State, stack: &Stack) -> bool {
         && state.pools.violating.values().any(|stack_id| *stack_id == stack.id)
 }
 
-/// Returns true if a pool has this many warnings that its slaves are in violation.
+/// Returns true if a pool has so many warnings that its slaves are in violation.
 fn is_violating_pool(state: &State, pool: &pool::Pool) -> bool {
     let stack = state.licensing.stacks.get(&pool.stack);
     stack.is_some_and(|stack| is_violation(stack, pool_days(state, pool.uid).len()))
@@ -194,7 +194,7 @@ impl Features {
         Features { known: Arc::clone(&state.licensing.features), violating }
     }
 
-    /// Returns all of them, in order.
+    /// Returns all features, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, FeatureStatus)> {
         let status = |feature: &Name, enabled: bool| match enabled {
             false => FeatureStatus::DisabledDueToLicense,
@@ -239,7 +239,7 @@ pub fn of_pools(state: &State, pools: &[&pool::Pool]) -> Vec<PoolWarnings> {
 pub struct PoolWarnings {
     /// Number of slaves in the pool.
     pub slaves: u64,
-    /// Maximum number of warnings that one of them has.
+    /// The highest number of warnings among those slaves.
     pub most: usize,
     /// Number of those slaves that are in violation.
     pub violating: u64,

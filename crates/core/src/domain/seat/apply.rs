@@ -55,7 +55,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
         && state.rules.has_exact_seat_history()
     {
-        // After an outage, leases ended long before their record.
+        // After an outage, leases may have ended long before their end is recorded.
         for id in ids {
             let at = seats.sessions.get(id).map_or(now, |session| session.ends);
             ended(seats, *id, *cause, at, today);
@@ -97,7 +97,7 @@ pub(in crate::domain) fn user_gone(state: &mut State, user: &Name) {
     }
 }
 
-/// Begins the history of the day that opened, and removes what is too old.
+/// Starts the new day's history, and removes entries that are too old.
 pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     let today = state.calendar.today;
     // When time is set back, this happens later, after the days have been redated.
@@ -296,7 +296,7 @@ fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u6
     update_ready(seats, seat_type);
 }
 
-/// Removes a type that no license names once its last session and queue entry have ended.
+/// Removes an unlicensed seat type once its last session and queue entry have ended.
 pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
     let tally = seats.tally(seat_type);
     let unlicensed = seats.types.get(seat_type).is_some_and(|seat_type| !seat_type.licensed);

@@ -38,8 +38,8 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
     of_type(state, intent, request, find_type(&state.seats, request.seat_type.as_ref())?)
 }
 
-/// Decides a checkout that names no type: the first type, by name, that has a free seat for this user. If none has, the
-/// client waits for the first type that it can wait for.
+/// Decides a checkout that specifies no type. It gets the first type, by name, that has a free seat for this user. If
+/// there is none, the client is queued for the first type that it may wait for.
 fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
     let mut refusals = Vec::new();
     for queue in [false, true] {
@@ -129,7 +129,7 @@ fn earlier_checkout(state: &State, intent: &Intent, request: &Checkout) -> Optio
     })
 }
 
-/// Refuses a token hash that is known already, as a token is issued only once, and tokens beyond the limit.
+/// Refuses a token hash that is already in use, and tokens beyond the limit.
 fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
     if hash.is_some_and(|hash| state.accounts.tokens.with_hash(&hash).is_some()) {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
@@ -140,7 +140,7 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the requested type; without a name, under the first rules, the first one.
+/// Returns the requested seat type. Under the original rules, a request without a type gets the first one.
 fn find_type<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
     let found = match seat_type {
         Some(seat_type) => seats.types.get(seat_type),
@@ -180,8 +180,8 @@ fn check_limits(
     }
 }
 
-/// Returns the range of workers that a checkout accepts. A type without workers gives none, one with a fixed number
-/// gives that.
+/// Returns the range of workers that a checkout accepts. If the type has a fixed number of workers per seat, that
+/// number overrides the request.
 fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     if let Some(asked) = request.workers {
         check_range("workers", asked, u64::from(seat_type.workers > 0), MAX_SEATS_PER_TERM)?;

@@ -7,7 +7,7 @@ use super::{QueueEntry, Session};
 use crate::domain::name::{Hash, Name};
 use crate::domain::time::Moment;
 
-/// The reason why a session or queue entry ended. New variants go at the end.
+/// Describes why a session or queue entry ended. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EndCause {
     /// The holder returned the seat or left the queue.
@@ -41,7 +41,7 @@ impl EndCause {
     }
 }
 
-/// An event of a seat. New variants go at the end.
+/// A seat event. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SeatEvent {
     /// A seat was taken: at once or, if its id was a queue entry's, from the queue.
@@ -87,16 +87,16 @@ pub enum SeatEvent {
     /// The rules of a type were set.
     RulesSet {
         seat_type: Name,
-        /// All variants.
+        /// The complete new rules.
         rules: Box<SeatRules>,
     },
-    /// The cluster serves again, and the leases that were alive will be extended. Since rules version 7.
+    /// The cluster is available again, and leases that were active will be extended. Since rules version 7.
     OutageEnded { began: Moment, ended: Moment },
     /// Leases were extended after an outage. Since rules version 7.
     Extended {
         /// Sessions and queue entries, and when they end now.
         leases: Vec<(u64, Moment)>,
-        /// The id to go on with; `None` after the last.
+        /// The id at which to continue, or `None` if all leases have been extended.
         next: Option<u64>,
     },
 }

@@ -37,9 +37,9 @@ pub struct SeatDay {
     pub no_seats: u64,
     /// Refused: too few workers were free.
     pub no_workers: u64,
-    /// Refused: no license of the type counted.
+    /// Refused: the type had no valid license.
     pub expired: u64,
-    /// Refused: a list or a limit of the type's rules.
+    /// Refused: an allow or deny list, or a per-user or per-address limit.
     pub by_rule: u64,
     /// Sessions given back by their holders.
     pub returned: u64,
@@ -75,7 +75,7 @@ pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) 
     day
 }
 
-/// Counts what is held and who waits on the current day, so that it has its peaks even if nothing happens on it.
+/// Counts the existing sessions and queue entries toward today's peaks, in case there is no activity today.
 pub(in crate::domain) fn carry_over(state: &mut State) {
     for (seat_type, tally) in state.seats.tallies.clone() {
         if tally.held > 0 || tally.waiting > 0 {
@@ -84,7 +84,7 @@ pub(in crate::domain) fn carry_over(state: &mut State) {
     }
 }
 
-/// Keeps how many seats licenses granted for the day that closes.
+/// Stores the number of licensed seats for the day that is closing.
 pub(in crate::domain) fn keep_counts(state: &mut State) {
     if !state.rules.covers_last_day() {
         return;
@@ -96,9 +96,9 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
     }
 }
 
-/// Returns the entry that counts the end of a session with these `workers`, or of a queue entry (`None`). What ended
-/// before today counts on the last day that had it. It was part of each of today's peaks so far, and is taken out of
-/// them.
+/// Returns the entry in which to count the end of a session with these `workers`, or of a queue entry (`None`). If the
+/// session or queue entry ended before today, it is counted on its last day and subtracted from today's peaks, which
+/// wrongly included it.
 pub(super) fn day_of_end<'a>(
     seats: &'a mut Seats,
     today: Day,
@@ -154,7 +154,7 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
     counter_of(refusal).map(|(seat_type, _)| seat_type)
 }
 
-/// Counts refusals of this kind of command, if they are refused checkouts. A refusal has no events that could do it.
+/// Counts refusals if they are for checkouts. This is done separately because a refusal has no events.
 pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, count: u64) {
     if kind != CommandKind::TakeSeat
         || (!state.rules.has_exact_seat_history() && matches!(refusal, Refusal::ConcurrentUsers { .. }))

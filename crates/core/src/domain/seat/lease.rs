@@ -41,7 +41,7 @@ fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Re
     if *user == actor.user { Ok(held) } else { Err(Refusal::NotYourSeat { id }) }
 }
 
-/// Returns the session of an id, if the actor holds it, and with a seat's token only that seat.
+/// Returns the session with this id if the actor holds it. A seat token gives access only to its own session.
 ///
 /// # Errors
 /// Returns an error if the session has ended, belongs to another user, or is still queued.
@@ -150,8 +150,8 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
 }
 
-/// Returns the first expiry from `from` on after which the licenses have no room for this session besides the other
-/// borrowed ones, or `wanted` if that is earlier. Workers count since rules version 8.
+/// Returns the first expiry at or after `from` that leaves too little capacity for this session and the other borrowed
+/// ones, or `wanted` if that is earlier. Workers are taken into account since rules version 8.
 fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
     if wanted <= from {
         return wanted;

@@ -120,7 +120,7 @@ pub enum SeatCommand {
 }
 
 impl SeatCommand {
-    /// Returns the kind of its record in the journal.
+    /// Returns the kind of the record that this command produces.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {

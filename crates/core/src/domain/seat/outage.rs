@@ -25,10 +25,10 @@ const MIN_TICK_MS: u64 = 500;
 /// The interval between ticks grows to the time since the outage divided by this number.
 const TICK_SHARE: u64 = 16;
 
-/// Maximum number of recent outage during which leases were held.
+/// The most recent outage that affected active leases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// The time of the last record before it.
+    /// The time of the last record before the outage.
     pub began: Moment,
     pub ended: Moment,
     /// The lowest id whose lease is still to be extended; `None` once all are.
@@ -47,7 +47,7 @@ fn unfinished(state: &State) -> Option<(Outage, u64)> {
     state.seats.outages.last.and_then(|outage| Some((outage, outage.next?)))
 }
 
-/// Returns the moment that leases are judged by: now, unless they are being extended.
+/// Returns the time against which lease expiry is checked. This is the current time, unless leases are being extended.
 #[must_use]
 pub fn lease_time(state: &State) -> Moment {
     unfinished(state).map_or(state.now, |(outage, _)| outage.began)
@@ -89,8 +89,8 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     Some(SeatEvent::Extended { leases: leases.collect(), next })
 }
 
-/// Returns when a record is due for the sake of outages. The next outage counts from the last record, so a quiet
-/// cluster has to write some while silent holders use up their time.
+/// Returns when the next tick is due. An outage is measured from the last record, so an idle cluster must keep writing
+/// records while extended leases have not been renewed.
 pub(in crate::domain) fn next_deadline(state: &State) -> Option<Moment> {
     let Outages { last, silent } = &state.seats.outages;
     let Outage { ended, next, .. } = (*last)?;

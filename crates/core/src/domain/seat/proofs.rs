@@ -33,7 +33,7 @@ pub(super) fn remember(state: &mut State, event: &SeatEvent) {
     }
 }
 
-/// Forgets the proofs that have ended.
+/// Removes expired proofs.
 pub(super) fn forget_ended(state: &mut State) {
     for (key, _) in state.seats.proofs.clone().into_iter().filter(|(_, until)| *until <= state.now) {
         Arc::make_mut(&mut state.seats).proofs.remove(&key);

@@ -82,8 +82,8 @@ fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, 
     }
 }
 
-/// Returns the position of an entry in its queue: 1 is next. Walks the queue up to there, so it is for responses, not
-/// for rules.
+/// Returns an entry's one-based position in its queue. This takes linear time, so use it only for responses, not in the
+/// rules.
 #[must_use]
 pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
     let ahead = seats.queue.range((entry.seat_type.clone(), 0, 0)..(entry.seat_type.clone(), entry.rank, entry.id));

@@ -12,8 +12,8 @@ use crate::domain::state::State;
 
 /// Default for how long a session lives without a heartbeat, in milliseconds.
 pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
-/// Default for how long a queue entry lasts unless its client asks again, and for how long a seat that was granted from
-/// the queue can be claimed, in milliseconds.
+/// Default lifetime, in milliseconds, of a queue entry that is not renewed. It is also the time that a client has to
+/// claim a seat granted from the queue.
 pub const DEFAULT_QUEUE_ENTRY_MS: u64 = 60_000;
 /// Maximum duration of a lease or a borrow.
 const MAX_LEASE_MS: u64 = 366 * 24 * 3_600_000;
@@ -90,7 +90,7 @@ pub struct SeatRules {
     pub lease_ms: u64,
     /// Lifetime of a queue entry that its client does not renew.
     pub place_ms: u64,
-    /// Maximum number of seats that are borrowed at a time; 0: none may be.
+    /// Maximum number of seats that may be borrowed at a time. 0 disables borrowing.
     pub borrow_seats: u64,
     /// Maximum duration of a borrow, in milliseconds.
     pub borrow_ms: u64,
@@ -126,8 +126,8 @@ impl SeatRules {
         u8::MAX - priority
     }
 
-    /// After how many milliseconds a client should send its next heartbeat: a third of the lease, minus up to a tenth
-    /// of it depending on the id, so that clients that started together do not send heartbeats together.
+    /// Returns the delay before a client's next heartbeat, in milliseconds. It is a third of the lease, minus up to a
+    /// tenth of it depending on the id, so that clients that started together do not send heartbeats together.
     #[must_use]
     pub const fn next_heartbeat_ms(&self, id: u64) -> u64 {
         let spread = self.lease_ms / 10;

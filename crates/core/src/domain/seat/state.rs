@@ -49,14 +49,14 @@ impl Reservation {
     }
 }
 
-/// Everything about seats. Empty before the first license that grants some.
+/// The state of all seats. Empty until a license that grants seats is installed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Seats {
     /// The last id given to a session or queue entry.
     pub last: u64,
     /// Seat types: the sums of their licenses.
     pub types: Map<Name, SeatType>,
-    /// Their rules, where an operator has set any.
+    /// The rules of each seat type for which an operator has set any.
     pub rules: Map<Name, Arc<SeatRules>>,
     /// Reservations by type and principal.
     pub reservations: Map<(Name, Principal), Reservation>,
@@ -64,7 +64,7 @@ pub struct Seats {
     pub tallies: Map<Name, Tally>,
     /// Held seats.
     pub sessions: Map<u64, Arc<Session>>,
-    /// Clients that wait.
+    /// Waiting clients.
     pub queue_entries: Map<u64, Arc<QueueEntry>>,
     /// Daily statistics by day and type.
     pub days: Map<(Day, Name), SeatDay>,
@@ -108,7 +108,7 @@ impl Seats {
         self.tallies.get(seat_type).copied().unwrap_or_default()
     }
 
-    /// Returns true if there was never any data about seats: then a checkpoint has no chunk for them.
+    /// Returns true if there was never any seat data, in which case checkpoints omit the chunk.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last == 0 && self.types.is_empty() && self.rules.is_empty() && self.days.is_empty()

@@ -32,7 +32,8 @@ pub struct SeatType {
     pub audit_threshold_bytes: u64,
     /// The latest expiry among the type's licenses.
     pub expires: Moment,
-    /// True if a license names it. If none does, the type is removed with its last session and queue entry.
+    /// True if an installed license grants this type. Otherwise, the type is removed with its last session and queue
+    /// entry.
     pub licensed: bool,
 }
 

@@ -48,7 +48,7 @@ impl LookupCache {
         found.map(|entry| entry.slot as usize - 1)
     }
 
-    /// Remembers a name's slot. `names` is the number of all names, by which the table grows.
+    /// Caches a name's slot. `names` is the total number of names, which determines when the table grows.
     pub fn put(&mut self, name: &str, slot: usize, names: usize) {
         let Some(slot) = u32::try_from(slot).ok().and_then(|slot| slot.checked_add(1)) else { return };
         // Three quarters full at most, so that few buckets overflow.

@@ -93,7 +93,7 @@ pub struct Report {
     pub levels: Vec<Level>,
 }
 
-/// The reason why a report was not counted. A refused report does not use up its sequence. New variants go at the end.
+/// Describes why a report was not counted. Its sequence number can be used again. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportRefusal {
     /// The report's day closed too long ago.
@@ -114,9 +114,9 @@ pub enum ReportRefusal {
     TooManyReportIds,
     /// The slave's GUID, a row or a level is malformed.
     Malformed,
-    /// The slave or its account has reported as many bytes as it may in a day.
+    /// The slave or its account has reached its daily limit on reported bytes.
     TooManyBytes,
-    /// The cluster has very many slaves, and the account has added as many more as it may in a day.
+    /// The cluster has reached its slave limit, and the account has used up its daily allowance of additional slaves.
     TooManySlaves,
 }
 
@@ -224,8 +224,8 @@ pub(super) fn edited(state: &mut State, id: &SlaveId, label: &Name) {
     Arc::make_mut(slave).label = label.clone();
 }
 
-/// Forgets a slave. Refused if it has used something on the current day, because a pool's bytes are the sum of its
-/// slaves' bytes.
+/// Removes a slave. Refused if the slave has usage today, because a pool's usage must equal the sum of its slaves'
+/// usage.
 pub(super) fn forget(state: &State, id: &Name) -> Result<Vec<Event>, Refusal> {
     let slave = known(state, id)?;
     if slave.used.on(state.calendar.today) > 0 {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Slave;
 
-/// Bits of a slot number per level of the array. Narrow nodes need more levels, wide ones more copying.
+/// Bits of a slot number per tree level. A smaller branching factor means more levels, and a larger one more copying.
 const BITS: u32 = 3;
 /// Entries of a node.
 const WIDTH: usize = 1 << BITS;
@@ -46,7 +46,7 @@ impl SlotArray {
         }
     }
 
-    /// Returns the content of a slot, to be changed. Copies the nodes on the path to it that a frozen view shares.
+    /// Returns a mutable reference to a slot, first copying any nodes on its path that are shared with a frozen view.
     pub(super) fn get_mut(&mut self, number: usize) -> &mut Option<Arc<Slave>> {
         while number >> (BITS * (self.height + 1)) > 0 {
             let below = self.root.take();

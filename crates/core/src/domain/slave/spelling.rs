@@ -36,7 +36,7 @@ fn uuid(id: &str) -> Option<String> {
     (bare.len() == DIGITS || bare.eq_ignore_ascii_case(&text)).then_some(text)
 }
 
-/// Returns true if a slave's id is a UUID, and so says nothing to people.
+/// Returns true if a slave's id is a UUID rather than a human-readable name.
 #[must_use]
 pub fn is_uuid(id: &str) -> bool {
     uuid(id).is_some()
@@ -77,8 +77,8 @@ pub(in crate::domain) fn members(state: &State, members: &Members) -> Members {
     Members { all: members.all, named: members.named.iter().map(|slave| known_as(state, slave)).collect() }
 }
 
-/// Returns the reports of a batch with the spellings by which their slaves are known, or `None` if they have them
-/// already. Only a slave that was not found can have another one.
+/// Returns a batch's reports with each GUID in its known spelling, or `None` if nothing needs to change. Only slaves
+/// that were not found are checked.
 pub(in crate::domain) fn respelled(
     state: &State,
     reports: &ReportBatch,

@@ -123,7 +123,7 @@ pub struct SlaveLookup<'a> {
 pub struct Slaves {
     index: Map<SlaveKey, usize>,
     slots: SlotArray,
-    /// Slots of slaves that were forgotten.
+    /// Slots of slaves that were removed.
     free_slots: Set<usize>,
     /// The slots in which reporting slaves were last found.
     lookup_cache: LookupCache,
@@ -227,13 +227,13 @@ impl Slaves {
         self.find(counted.slot, counted.report.slave).slave
     }
 
-    /// Returns the slave of a counted report, to be changed.
+    /// Returns a mutable reference to the slave of a counted report.
     pub(in crate::domain) fn reporter_mut(&mut self, counted: &CountedReport<'_>) -> Option<&mut Arc<Slave>> {
         self.get_mut_from(counted.slot, counted.report.slave)
     }
 
-    /// Returns the slave with this GUID, to be changed. Tries the given slot first. The lookup cache remembers the
-    /// slot, because a slave that reports will report again.
+    /// Returns a mutable reference to the slave with this GUID, trying the given slot first. The slot is cached,
+    /// because the slave is likely to report again.
     pub fn get_mut_from(&mut self, slot: Slot, id: &str) -> Option<&mut Arc<Slave>> {
         let Slot { number, cached } = self.find(slot, id).slot;
         let number = number?;
@@ -243,7 +243,7 @@ impl Slaves {
         self.slots.get_mut(number).as_mut()
     }
 
-    /// Returns the slave with this GUID, to be changed.
+    /// Returns a mutable reference to the slave with this GUID.
     pub fn get_mut(&mut self, id: &str) -> Option<&mut Arc<Slave>> {
         let number = self.slot_number(id)?;
         self.slots.get_mut(number).as_mut()

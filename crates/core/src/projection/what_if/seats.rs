@@ -15,7 +15,7 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::trail::Trail;
 
-/// Maximum number of refused seats that are listed: the newest. All are counted.
+/// Maximum number of refused checkouts that are listed. Only the latest are listed, but all are counted.
 pub const MAX_LISTED_REFUSALS: usize = 1_000;
 
 /// A seat that would have been refused.
@@ -63,7 +63,7 @@ impl Shrunk {
     }
 }
 
-/// Takes every audit record, from the first one.
+/// Replays checkouts. It must be given every audit record, starting with the first.
 #[derive(Debug, Default)]
 pub struct SeatReplay {
     /// The types that shrink. Without any there is nothing to replay.
@@ -88,7 +88,7 @@ impl SeatReplay {
         SeatReplay { types: shrunk.collect(), from, ..SeatReplay::default() }
     }
 
-    /// Takes the next audit record.
+    /// Processes the next audit record.
     pub fn add(&mut self, record: &Record) {
         let mut expected = self.trail.state.seats.sessions.len();
         self.trail.apply(record, |state, event| match event {

@@ -26,7 +26,7 @@ pub struct OverDay {
     pub day: Day,
     /// Use and quota after the change.
     pub used: DayUse,
-    /// True if it really was over, with the quota and the slaves of then.
+    /// True if the day was actually over quota, given the quota and slaves at the time.
     pub was_over: bool,
 }
 
@@ -41,7 +41,7 @@ pub struct Replayed {
     pub days_without_slaves: u32,
 }
 
-/// Replays the days from `from` to the open one.
+/// Replays the days from `from` to today.
 #[must_use]
 pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> Replayed {
     let (old_quotas, quotas) = (quotas_of(before), quotas_of(after));
@@ -103,7 +103,7 @@ enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// Returns the pool of this state that would have counted them.
+    /// Returns the pool in this state that would have counted the usage.
     fn pool(self, state: &State) -> Option<&Pool> {
         match self {
             Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),

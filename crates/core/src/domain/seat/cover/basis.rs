@@ -10,7 +10,7 @@ use crate::domain::seat::{Session, proofs};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// The licenses and the numbers of a proof.
+/// The licenses and seat counts that a proof contains.
 #[derive(Debug)]
 pub struct Basis<'a> {
     /// The licenses that the seat counts against now.
@@ -53,7 +53,7 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     renewals.retain(|license| !first.iter().any(|(id, _)| *id == license.id));
     let cover_ends = of_stage(later.last().unwrap_or(first)).into_iter().map(verified_until).min();
     let until = cover_ends.filter(|at| licenses.iter().chain(&renewals).any(|license| verified_until(license) > *at));
-    // A license without sites is always named, so that the program tells its user to remove it.
+    // A license without sites is always listed, so that the program can tell its user to remove it.
     licenses.extend(whole.licenses.into_iter().filter(|license| license.program().is_none()));
     Basis {
         licenses,
@@ -83,7 +83,7 @@ fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     }
 }
 
-/// Returns when verifiers take a license to end: after the whole second of its expiry.
+/// Returns when verifiers consider a license expired, which is at the end of the second in which it expires.
 const fn verified_until(license: &License) -> Moment {
     license.expires.minus_ms(license.expires.0 % 1_000).plus_ms(1_000)
 }

@@ -33,7 +33,7 @@ pub type HoldKey = (Name, u64, LicenseId);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
     pub amount: Amount,
-    /// The license's series. A higher issue of it inherits the hold.
+    /// The license's series. A later revision of the license inherits the hold.
     pub series: Name,
     /// The longest grace of any of these proofs.
     pub grace_ms: u64,
@@ -126,7 +126,7 @@ impl Holds {
         }
     }
 
-    /// Makes the holds active again whose saved proofs have not ended at `now`, after time was set back.
+    /// Reactivates the holds whose saved proofs are still valid at `now`, after time was set back.
     pub fn revive(&mut self, now: Moment) {
         while let Some((key, hold)) = self.ended.get_max().filter(|((until, _), _)| *until > now).cloned() {
             self.ended.remove(&key);

@@ -29,7 +29,7 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// The longest lease that verifiers trust a live proof for.
+/// The longest lease that verifiers accept in a live proof.
 const MAX_PROOF_LEASE_MS: u64 = 15 * 60_000;
 
 /// The covers of all sessions whose type has a site-bound license.
@@ -75,7 +75,7 @@ impl Covers {
         self.assign(offers, session, stages);
     }
 
-    /// Gives a session these stages. The licenses that it leaves stay held until its proofs for them have ended.
+    /// Assigns these stages to a session. Its previous licenses stay held until the proofs that list them have expired.
     fn assign(&mut self, offers: &Offers, session: &Session, stages: Vec<Stage>) {
         for (key, hold) in self.holds.of_session(&session.seat_type, session.id) {
             if stages.iter().flatten().any(|(license, _)| *license == key.2) {
@@ -146,7 +146,7 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
     covers_mut(state).replan(&offers, &session);
 }
 
-/// Covers the sessions anew after a license was installed, has started or has expired.
+/// Recomputes the sessions' covers after a license was installed, became valid or expired.
 pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
     if state.rules.has_covers() && license.program().is_some() {
         replan_types(state, &license.seat_grants().map(|grant| grant.seat_type.clone()).collect());
@@ -178,8 +178,8 @@ pub(in crate::domain) fn adopt(state: &mut State) {
     replan_types(state, &seat_types);
 }
 
-/// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers use
-/// those. Call it after sessions and licenses have been dated back.
+/// Reactivates saved proofs that only appeared expired because of a wrong clock. Their dates are not adjusted, because
+/// verifiers use the original ones. Call this after the times of sessions and licenses have been corrected.
 pub(in crate::domain) fn time_back(state: &mut State) {
     if !state.rules.has_covers() {
         return;
@@ -219,7 +219,7 @@ fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
     }
 }
 
-/// Moves the holds on replaced issues to the issues that replaced them.
+/// Moves holds from superseded revisions to the revisions that replaced them.
 fn follow_issues(state: &mut State) {
     let numbered = bound_licenses(state).filter(|license| license.is_numbered());
     let newest: BTreeMap<Name, LicenseId> =
@@ -231,7 +231,7 @@ fn follow_issues(state: &mut State) {
         covers.holds.remove(key);
         covers.holds.add((seat_type, id, new), hold.clone());
         let Some(stages) = covers.stages.get_mut(&id) else { continue };
-        // One issue may replace several licenses of a stage. Such a session is covered anew.
+        // One revision may replace several licenses of a stage. In that case, the session's cover is recomputed.
         if stages.iter().flatten().any(|(license, _)| *license == new) {
             stages.clear();
         }
@@ -245,7 +245,7 @@ pub(super) fn decides_borrows(state: &State, seat_type: &Name) -> bool {
     state.rules.has_covers() && valid.peek().is_some() && valid.all(|license| license.program().is_some())
 }
 
-/// Returns until when licenses can cover a borrow, at most until `wanted`.
+/// Returns the time until which licenses can cover a borrow, capped at `wanted`.
 pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> Result<Moment, Refusal> {
     let covers = &state.seats.covers;
     let seat_type = &session.seat_type;

@@ -11,8 +11,8 @@ use crate::domain::seat::Session;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The licenses that cover a session for some time, and what it takes from each. The first one gives the seat. Others
-/// follow only if that one has too few workers.
+/// The licenses that cover a session for a period, and the amount taken from each. The first license provides the seat.
+/// Others are added only if it has too few workers.
 pub(super) type Stage = Vec<(LicenseId, Amount)>;
 
 /// The terms of a license, or the intersection of the terms of several.
@@ -102,8 +102,8 @@ impl Offers {
         all.try_fold(first, |terms, other| Some(terms.and(other?)))
     }
 
-    /// Returns whether more of a license is held than it grants. That happens when a smaller issue replaces it, or
-    /// when time is set back.
+    /// Returns true if the holds on a license exceed what it grants. This happens when a smaller revision replaces it,
+    /// or when time is set back.
     pub(super) fn is_exceeded(&self, holds: &Holds, id: LicenseId) -> bool {
         let excess = |offer: &Offer| holds.used(&self.seat_type, id).minus(offer.amount);
         self.by_id.get(&id).is_some_and(|offer| excess(offer) != Amount::default())
@@ -131,7 +131,7 @@ impl<'a> Planner<'a> {
         Planner { offers, holds, id, workers, ends, borrowed }
     }
 
-    /// Returns the part of a cover that still holds, beginning with the stage for now.
+    /// Returns the part of a cover that is still valid, beginning with the current stage.
     pub(super) fn keep(&self, stages: &[Stage]) -> Vec<Stage> {
         let fits = |stage: &Stage| !stage.iter().any(|(id, _)| self.offers.is_exceeded(self.holds, *id));
         let mut rest = stages.iter().skip_while(|stage| !(self.is_current(stage) && fits(stage)));
@@ -154,7 +154,7 @@ impl<'a> Planner<'a> {
             stages.extend(self.fill(|terms| terms.is_valid_at(now)));
         }
         let Some(first) = stages.first().and_then(|stage| self.offers.terms(stage)) else { return stages };
-        // A trial that cannot be borrowed must not stand in the way of a license that can, even one with fewer features.
+        // Prefer a license that allows borrowing over a trial that does not, even if it has fewer features.
         let lends = |terms: &Terms| terms.is_valid_at(now) && self.allows_borrow(terms);
         if !self.allows_borrow(&first)
             && let Some(stage) = self
@@ -173,7 +173,7 @@ impl<'a> Planner<'a> {
         stages
     }
 
-    /// Takes a seat and the session's workers from the best licenses that have room and such terms.
+    /// Takes a seat and the session's workers from the best licenses that have room and suitable terms.
     pub(super) fn fill(&self, is_suitable: impl Fn(&Terms) -> bool) -> Option<Stage> {
         let suitable = self.offers.best_first.iter().filter(|id| is_suitable(&self.offers.by_id[*id].terms));
         let mut rooms: Vec<(LicenseId, Amount)> = suitable.map(|id| (*id, self.room(*id))).collect();
@@ -204,7 +204,7 @@ impl<'a> Planner<'a> {
     /// Returns the stage that takes over when the last one ends.
     fn successor(&self, stages: &[Stage], last: &Terms) -> Option<Stage> {
         let now = self.offers.now;
-        // While a session holds two licenses that are both valid, it blocks two seats. So it does that only briefly.
+        // A session that holds two valid licenses occupies two seats, so keep the overlap short.
         let is_due = |from: Moment| from.max(now).plus_ms(MAX_PROOF_LEASE_MS) >= last.ends;
         let continues = |terms: &Terms| {
             let is_equal = terms.includes(last, now) && self.allows_borrow(terms);
@@ -213,12 +213,12 @@ impl<'a> Planner<'a> {
         if let Some(next) = self.fill(continues).filter(|next| self.can_follow(stages, next)) {
             return Some(next);
         }
-        // A program that would have to stop goes on under lesser terms, which its next proof shows.
+        // Rather than stop the program, continue with reduced terms, which appear in its next proof.
         self.fill(|terms| !self.borrowed && is_due(now) && terms.starts <= now && terms.ends > last.ends)
     }
 
-    /// Returns whether a proof for these stages may run on into the next one. A proof has the features of its first
-    /// stage throughout, so no stage may take any away.
+    /// Returns true if a proof for these stages may extend into `next`. A proof keeps the features of its first stage
+    /// throughout, so no later stage may lack any of them.
     fn can_follow(&self, stages: &[Stage], next: &Stage) -> bool {
         let last = stages.last().and_then(|stage| self.offers.terms(stage));
         let Some((last, terms)) = last.zip(self.offers.terms(next)) else { return false };
@@ -231,7 +231,7 @@ impl<'a> Planner<'a> {
             && (!is_split || earlier.all(|earlier| earlier.releases_until <= terms.releases_until))
     }
 
-    /// Adds a stage. One that is valid already replaces those before it.
+    /// Appends a stage. If the stage is already valid, it replaces the earlier ones.
     fn append(&self, stages: &mut Vec<Stage>, next: Stage) {
         if self.is_current(&next) {
             stages.clear();
