@@ -19,6 +19,11 @@ REWORDED_ERRORS = {
     r"this needs a credential: Basic, or a token as Bearer": "authentication is required; use Basic, or a Bearer token",
     r"user and password, or the token, are not good": "invalid credentials",
     r"failed logins of this user": "failed logins for this user",
+    r"the document cannot be read: it begins like no license format that is known here; give": (
+        "cannot read the license: unknown license format; provide"
+    ),
+    r"not JSON: EOF": "invalid JSON: EOF",
+    r"expected a field, and the object is empty": "expected a field, found an empty object",
     r"a string is needed": "expected a string",
     r"is (\d+) to (\d+), not (\d+); choose a number within these bounds": (
         r"must be between \1 and \2, not \3; choose a value in that range"

@@ -49,7 +49,7 @@ async fn a_replay_names_days_and_seats_and_changes_nothing() {
     let web = json!({"name": "web", "stack": "enterprise", "quota": 700, "slaves": ["S1"]}).to_string();
     for (request, body, rows, words) in [
         ("POST dry-run/pools?replay=2d".to_owned(), web, [0, 0], "web would have been over its quota on 0 days"),
-        (format!("DELETE dry-run/{POOL}?replay=2d"), String::new(), [0, 0], "1.7 KB more"),
+        (format!("DELETE dry-run/{POOL}?replay=2d"), String::new(), [0, 0], "Another 1.7 KB"),
         (format!("DELETE dry-run/licenses/{seats}?replay=2d"), String::new(), [0, 6], "6 of the 6"),
         (format!("POST dry-run/licenses/{seats}/revoke?replay=9d"), String::new(), [0, 12], "12 of the 12"),
         (
