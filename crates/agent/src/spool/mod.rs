@@ -66,7 +66,7 @@ pub(crate) struct Spool {
     base: u64,
     /// True if a sync failed, so that the content on disk is unknown.
     unsure: bool,
-    _lock: File,
+    _lock: Lock,
 }
 
 /// The result of reading a spool.
@@ -196,13 +196,26 @@ pub(crate) fn peek(disk: &Disk) -> Result<Option<AgentState>, AgentError> {
     }
 }
 
-fn lock(disk: &Disk) -> Result<File, AgentError> {
+/// The exclusive lock on the state directory.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Closing the file is not enough while a child process that is just starting still shares the descriptor.
+        if let Err(error) = flock(&self.0, FlockOperation::Unlock) {
+            tracing::debug!(%error, "cannot unlock the state directory");
+        }
+    }
+}
+
+fn lock(disk: &Disk) -> Result<Lock, AgentError> {
     let failed = |error: &dyn std::fmt::Display| {
         AgentError::new(format!("cannot lock {}: {error}; is another agent using it?", disk.path(LOCK).display()))
     };
     let file = disk.open(LOCK).map_err(|error| failed(&error))?;
     flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| failed(&error))?;
-    Ok(file)
+    Ok(Lock(file))
 }
 
 /// Refuses a spool of another slave: reports that were sent as one slave would count again as another.
