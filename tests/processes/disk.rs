@@ -187,7 +187,7 @@ fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
 
     // 25 more days of 2 MB and their checkpoints do not fit. The first node tells what the second one has found.
     disk.leave(45);
-    wait_for_item(&cluster, "disk_fills_up", Some("and the node stops"));
+    wait_for_item(&cluster, "disk_fills_up", Some("and the node will stop"));
     let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();
     assert!(forecast["days_left"].as_u64().is_some_and(|days| (10..=22).contains(&days)), "{forecast}");
     says(&cluster.cli(&["status"]), 0, "the disk of n2 is too small for");

@@ -28,7 +28,7 @@ pub(super) struct ClientOptions {
     /// PEM file with the CA certificate used to verify the nodes [default: the system's trusted CAs]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
-    /// HTTP proxy to connect through, such as http://proxy.example:3128; HTTPS_PROXY is ignored
+    /// HTTP proxy to connect through, such as `http://proxy.example:3128`; HTTPS_PROXY is ignored
     #[arg(long, global = true, env = "QUARTERMASTER_PROXY", hide_env_values = true, value_name = "URL")]
     proxy: Option<String>,
     /// The user to sign in as
@@ -40,7 +40,7 @@ pub(super) struct ClientOptions {
     /// File with a token to use instead of a user name and password, or - for standard input
     #[arg(long, global = true, env = "QUARTERMASTER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// The stored login to use [default: the current one]
+    /// The saved login to use [default: the current one]
     #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
     context: Option<String>,
     /// How long to keep retrying in total, such as 500ms, 15s or 2m

@@ -28,7 +28,7 @@ SIGTERM and SIGINT stop the node cleanly.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Serve {
-    /// The node's data directory; an empty one is set up with --prepared or --form
+    /// The node's data directory; if it is empty, use --prepared or --form to initialize it
     #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]
     data_dir: Option<PathBuf>,
     /// Run a temporary node with a sample license and a random password; its data is deleted when it stops

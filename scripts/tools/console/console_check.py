@@ -154,7 +154,7 @@ class Day:
                 day.browser.sees("added", slave)
             second.send({}, "Save")
         self.browser.press("Save")
-        self.browser.sees("second changed this meanwhile", "web-5")
+        self.browser.sees("second changed this while you were editing", "web-5")
         self.inspect("meanwhile")
         self.send({}, "Save")
         assert self.estate.api().get("pools/web")["slaves"] == [f"web-{number}" for number in range(1, 6)]

@@ -96,7 +96,7 @@ impl Rescue {
         ));
         warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
         let question =
-            format!("create a new cluster from only node {}? The other nodes must never be restarted", file.name);
+            format!("create a new cluster from node {} alone? The other nodes must never be restarted", file.name);
         context.client.confirm(&question, self.yes)?;
 
         let cluster = uuid::Uuid::new_v4().to_string();

@@ -9,8 +9,8 @@ use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 
 use super::accounts::Passwords;
+use super::current::{Current, Etags};
 use super::file::{self, Config, Fault, fault};
-use super::found::{Etags, Found};
 use super::inputs::{self, NewLicense};
 use super::order::{self, Ordered};
 use super::plan::{self, Goal};
@@ -108,7 +108,7 @@ impl Apply {
         progress.run(&client, first, &mut etags).await?;
         if installs {
             // Licenses create pools and seat types, so plan again. Objects that were read earlier keep that version.
-            let found = Found::read(&client, reads_accounts(&client, &wanted).await?).await?;
+            let found = Current::read(&client, reads_accounts(&client, &wanted).await?).await?;
             let again = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords);
             let applied = "the settings, keys and licenses have already been applied";
             let again = again.map_err(|fault| located(fault).hint(applied))?;
@@ -138,7 +138,7 @@ impl Apply {
 
     async fn plan(&self, client: &Client, mut wanted: Config) -> Result<Plan, NoPlan> {
         let dir = files::parent(&self.file);
-        let mut found = Found::read(client, reads_accounts(client, &wanted).await?).await?;
+        let mut found = Current::read(client, reads_accounts(client, &wanted).await?).await?;
         let now = found.now;
         let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
         inputs::resolve_slaves(&mut wanted, &found, Slaves::read(client, &names).await?)?;
@@ -160,7 +160,7 @@ impl Apply {
 }
 
 /// Returns the consequences of a plan that its steps do not show.
-fn side_effects(found: &Found, plan: &Ordered) -> Vec<String> {
+fn side_effects(found: &Current, plan: &Ordered) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
         .filter(|step| found.used_pools.contains(&step.name))
@@ -180,7 +180,7 @@ async fn reads_accounts(client: &Client, wanted: &Config) -> Result<bool, Failur
 }
 
 /// Installs a license as a dry run, because the cluster may have revoked it or have a newer issue.
-async fn try_out(client: &Client, found: &Found, new: &NewLicense) -> Result<(), NoPlan> {
+async fn try_out(client: &Client, found: &Current, new: &NewLicense) -> Result<(), NoPlan> {
     if found.keys.iter().all(|key| Some(&*key.id) != new.license.key.as_deref()) {
         return Ok(());
     }

@@ -19,7 +19,7 @@ use crate::Failure;
 pub(super) type Etags = BTreeMap<(Kind, String), String>;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Found {
+pub(super) struct Current {
     /// Every object that can be changed, with all its fields.
     pub(super) config: Config,
     pub(super) etags: Etags,
@@ -45,13 +45,13 @@ pub(super) struct Found {
     pub(super) seats: BTreeMap<String, u64>,
 }
 
-impl Found {
+impl Current {
     /// Reads the cluster. Accounts are optional, because reading them requires the right `manage_users`.
-    pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<Found, Failure> {
+    pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<Current, Failure> {
         let identity = client.whoami().await?;
         let cluster = client.cluster().await?;
         let licenses = client.licenses().await?;
-        let mut found = Found {
+        let mut found = Current {
             caller: identity.username,
             rights: Names::from_iter(identity.rights),
             rules: cluster.rules,
@@ -59,7 +59,7 @@ impl Found {
             keys: client.list("keys").await?,
             licensed_accounts: licensed_accounts(&licenses),
             licenses,
-            ..Found::default()
+            ..Current::default()
         };
         let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
         found.config.keys =

@@ -15,8 +15,8 @@ use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
 
 use super::accounts::Passwords;
+use super::current::Current;
 use super::file::{Config, Fault, Key, all, fault, get};
-use super::found::Found;
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::labels::Slaves;
@@ -40,7 +40,7 @@ impl NewLicense {
 }
 
 /// Returns the steps that trust new keys, and all keys that are trusted afterwards.
-pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
+pub(super) fn keys(wanted: &Config, found: &Current, dir: &Path) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
     let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
     let trusted =
         trusted.filter_map(|key| Some(PublicKey::parse(&key.public_key).ok()?.trusted(key.label.as_str().into())));
@@ -74,7 +74,7 @@ pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<St
 
 /// Returns the licenses to install. Expired ones are skipped.
 pub(super) fn licenses(
-    (wanted, found, dir): (&Config, &Found, &Path),
+    (wanted, found, dir): (&Config, &Current, &Path),
     keys: &Map<Name, TrustedKey>,
     now: Moment,
 ) -> Result<Vec<NewLicense>, Fault> {
@@ -113,7 +113,7 @@ pub(super) fn licenses(
 }
 
 /// Returns the passwords of new users. A user without a `password_file` gets a random one.
-pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Passwords, Fault> {
+pub(super) fn passwords(wanted: &Config, found: &Current, dir: &Path) -> Result<Passwords, Fault> {
     let new = all(&wanted.users).filter(|(name, _)| get(&found.config.users, name).is_none());
     let read = |name: &str, file: &Path| {
         let at = ["users", name, "password_file"];
@@ -134,7 +134,7 @@ pub(super) fn slave_names(config: &Config) -> impl Iterator<Item = &String> {
 }
 
 /// Replaces labels and alternative spellings with the IDs that the cluster uses.
-pub(super) fn resolve_slaves(wanted: &mut Config, found: &Found, mut slaves: Slaves) -> Result<(), Fault> {
+pub(super) fn resolve_slaves(wanted: &mut Config, found: &Current, mut slaves: Slaves) -> Result<(), Fault> {
     slave_names(&found.config).for_each(|id| slaves.add_id(id));
     let id = |at: &[&str], name: &str| {
         slaves

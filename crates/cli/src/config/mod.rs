@@ -2,8 +2,8 @@
 
 mod accounts;
 mod apply;
+mod current;
 mod file;
-mod found;
 mod inputs;
 mod order;
 mod plan;
@@ -54,7 +54,7 @@ impl ConfigCommand {
 }
 
 async fn export(context: &Context) -> Result<(), Failure> {
-    let found = found::Found::read(&context.client.connect()?, true).await?;
+    let found = current::Current::read(&context.client.connect()?, true).await?;
     let text = toml::to_string_pretty(&found.config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =
         "# Licenses are secrets and are not exported. List their files instead: licenses = [\"2027.lic\"]\n".to_owned();

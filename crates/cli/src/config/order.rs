@@ -17,8 +17,8 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::{decide, evolve};
 
+use super::current::Current;
 use super::file::all;
-use super::found::Found;
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::{Exit, Failure};
@@ -61,7 +61,7 @@ pub(super) struct Ordered {
 
 /// Orders the steps: grants, then `others` (pools and seats), then revocations and deletions. Steps that reduce the
 /// caller's own rights come as late as possible.
-pub(super) fn order(found: &Found, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> Ordered {
+pub(super) fn order(found: &Current, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> Ordered {
     accounts.sort_by_key(|account| account.effect);
     let edits_own_account = accounts.iter().any(|account| {
         matches!(&account.command, UserCommand::EditUser { name, .. } if **name == *found.caller)
@@ -83,7 +83,7 @@ pub(super) fn order(found: &Found, mut accounts: Vec<AccountStep>, others: Vec<S
 }
 
 /// Returns the failure for the first step that requires a right that the caller lacks from the start.
-pub(super) fn missing_right<'a>(found: &Found, steps: impl IntoIterator<Item = &'a Step>) -> Option<Failure> {
+pub(super) fn missing_right<'a>(found: &Current, steps: impl IntoIterator<Item = &'a Step>) -> Option<Failure> {
     steps.into_iter().find_map(|step| {
         let needs = match step.kind {
             Kind::Settings => Right::ManageCluster,
@@ -114,7 +114,7 @@ fn lockout(caller: &str) -> Failure {
 }
 
 struct Trial<'a> {
-    found: &'a Found,
+    found: &'a Current,
     state: State,
     pending: Vec<AccountStep>,
     done: Vec<Step>,
@@ -226,7 +226,7 @@ impl Waiting {
 }
 
 /// Returns a state that has the cluster's roles, users and user groups, and nothing else.
-fn accounts_state(found: &Found) -> State {
+fn accounts_state(found: &Current) -> State {
     let mut state = State { rules: found.rules, ..State::default() };
     let builtin = found.builtin_roles.iter().map(|(name, rights)| (name, rights, true));
     for (name, names, builtin) in

@@ -5,8 +5,8 @@ use quartermaster_api::api::refusal_messages;
 use quartermaster_core::domain::refusal::Refusal;
 
 use super::accounts::{self, Passwords};
+use super::current::Current;
 use super::file::{Config, Fault, fault};
-use super::found::Found;
 use super::order::{Ordered, order};
 use super::step::Kind;
 use super::{pools, seats};
@@ -15,7 +15,7 @@ use super::{pools, seats};
 #[derive(Clone, Copy)]
 pub(super) struct Goal<'a> {
     pub(super) wanted: &'a Config,
-    pub(super) found: &'a Found,
+    pub(super) found: &'a Current,
     /// The kinds of objects that are deleted unless the file names them.
     pub(super) prune: &'a [Kind],
 }

@@ -7,8 +7,8 @@ use quartermaster_client::types::{NewReservation, SeatRulesChanges};
 use quartermaster_core::domain::seat::rules::{self, MAX_RESERVATIONS, Principal, SeatRules};
 use serde_json::json;
 
+use super::current::new_seat_type;
 use super::file::{Fault, SeatType, all, fault, get};
-use super::found::new_seat_type;
 use super::plan::{Goal, refused};
 use super::step::{Kind, Step, fields};
 

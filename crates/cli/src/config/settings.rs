@@ -14,8 +14,8 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
+use super::current::Current;
 use super::file::{Fault, fault};
-use super::found::Found;
 use super::plan::refused;
 use super::step::{Kind, Step};
 use crate::settings::{choice, parse_value, to_changes};
@@ -49,7 +49,7 @@ impl Serialize for Settings {
 }
 
 /// Returns one step for the settings that differ, and one for each policy that differs.
-pub(super) fn steps(wanted: &Settings, found: &Found) -> Result<Vec<Step>, Fault> {
+pub(super) fn steps(wanted: &Settings, found: &Current) -> Result<Vec<Step>, Fault> {
     let current = &found.config.settings;
     let mut normalized = Map::new();
     let mut changes = Map::new();

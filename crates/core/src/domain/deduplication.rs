@@ -22,7 +22,7 @@ pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
 /// Otherwise, a flood of requests from one account could cause another account's request to be executed twice. The
 /// value is three times the default request timeout.
 const RECENT_INTENT_MS: u64 = 15_000;
-/// Maximum number of remembered intents, including those younger than [`RECENT_INTENT_MS`].
+/// Maximum number of remembered intents, including those younger than `RECENT_INTENT_MS`.
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
 /// How long an idempotency key is remembered. One day is the usual convention for HTTP APIs.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;

@@ -1,4 +1,4 @@
-//! Immuta's license keys, which grant account seats, features and notices. The claims use the product's own names.
+//! Immuta license keys, which grant account seats and features and can carry notices. Claim names match Immuta's.
 
 use serde_json::{Map, Value, json};
 

@@ -92,7 +92,7 @@ pub(crate) struct Flusher {
 }
 
 impl Flusher {
-    /// Creates the handle for a database that ends at `position`, and the order queue to pass to [`Flusher::start`].
+    /// Creates a handle for a database flushed up to `position`, and the receiver to pass to [`Flusher::start`].
     #[must_use]
     pub(crate) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
         let (orders, received) = sync_channel(MAX_QUEUED_ORDERS);

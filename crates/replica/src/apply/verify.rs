@@ -63,7 +63,7 @@ pub enum Broken {
     /// The stored digest differs from the computed one.
     #[error("record {0} or an earlier one was modified: its digest does not match")]
     Changed(u64),
-    /// The chain head that is recorded at a day's end differs from the computed one.
+    /// The chain head recorded at the end of a day does not match the computed one.
     #[error("a record was modified in the license day that ends at record {0}")]
     DayChanged(u64),
     /// The journal ends before the position recorded in the database.

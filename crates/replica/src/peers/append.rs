@@ -194,7 +194,7 @@ impl SentRequest {
                 node = peer.node,
                 %missing,
                 "the peer has lost log entries that it had acknowledged: its disk was wiped or restored from an older \
-                     copy. It is rejected from now on; replace it with `quartermaster cluster prepare --replace HOST`"
+                     copy. The peer will be rejected; replace it with `quartermaster cluster prepare --replace HOST`"
             );
         }
         guard.reverted()

@@ -96,10 +96,10 @@ async fn a_learner_that_is_down_or_hangs_is_not_promoted_and_writes_go_on() {
     let one = fixture.first().await;
     let two = fixture.join(&one).await;
     hang(&two, true);
-    assert!(is_refused(&one.replica.promote(two.id, long_deadline()).await, "node 2 does not acknowledge"));
+    assert!(is_refused(&one.replica.promote(two.id, long_deadline()).await, "node 2 is not acknowledging"));
     hang(&two, false);
     two.cluster.abandon().await;
-    assert!(is_refused(&one.replica.promote(two.id, long_deadline()).await, "node 2 does not acknowledge"));
+    assert!(is_refused(&one.replica.promote(two.id, long_deadline()).await, "node 2 is not acknowledging"));
     reports(&one, 1..=1).await;
     assert_eq!(voters(&one), [1]);
     one.replica.remove(two.id, long_deadline()).await.unwrap();

@@ -7,6 +7,7 @@ use quartermaster_core::domain::slave::ReportRefusal;
 use quartermaster_core::domain::time::MAX_LATE_DAYS;
 
 /// Returns the rule under which a command of this kind succeeds.
+#[expect(clippy::too_many_lines, reason = "it is a table with one arm per kind of command")]
 pub(super) const fn of_command(kind: Kind) -> &'static str {
     match kind {
         Kind::PassTime => {
