@@ -146,7 +146,7 @@ mod tests {
         let found = listed(&Cluster { members: members.into(), ..Cluster::default() });
         assert!(found.starts_with("no leader is known"), "{found}");
         assert!(
-            found.ends_with("in progress; node n2 is behind by 49999 records; node n3 does not respond"),
+            found.ends_with("in progress; node n2 is behind by 49999 records; node n3 is not responding"),
             "{found}"
         );
     }
