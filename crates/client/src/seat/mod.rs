@@ -122,7 +122,7 @@ pub enum LossReason {
     NotRenewed,
     /// An operator released it, or its user is no longer allowed to hold it.
     Released,
-    /// Its lease expired, and no other seat was free.
+    /// The lease expired, and no other seat was free.
     Expired,
     /// The last valid proof expired. The error says why there is no newer one.
     Unlicensed(ProofError),
