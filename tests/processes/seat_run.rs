@@ -273,6 +273,23 @@ fn common_mistakes_get_helpful_messages() {
 }
 
 #[test]
+fn a_job_runs_when_its_process_group_and_session_have_no_id() {
+    // Both were created outside the new PID namespace, so they appear as 0 inside it.
+    let unshare = ["--map-root-user", "--pid", "--fork", "--mount-proc"];
+    if !Command::new("unshare").args(unshare).arg("true").status().is_ok_and(|status| status.success()) {
+        eprintln!("skipped: this system does not allow PID namespaces");
+        return;
+    }
+    let cluster = with_seats(1, 1, 60_000);
+    let mut command = Command::new("unshare");
+    command.args(unshare).args([binary(), "seat", "run", "sim", "--addr", &cluster.nodes[0].url()]);
+    command.args(["--token-file", "token", "--", "sh", "-c", "cut -d ' ' -f 5,6 /proc/self/stat; exit 7"]);
+    let output = command.current_dir(cluster.folder.path()).stdin(Stdio::null()).output().expect("it runs");
+    assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(7), b"0 0\n".as_slice()), "{output:?}");
+    sessions(&cluster, 0);
+}
+
+#[test]
 fn an_unknown_ca_is_not_a_temporary_failure() {
     let cluster = Cluster::encrypted();
     fs::write(cluster.path("token"), "never sent").expect("written");

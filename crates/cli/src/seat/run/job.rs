@@ -27,8 +27,8 @@ pub(super) struct Control {
 pub(super) struct Job {
     program: Pid,
     wrapper: Pid,
-    /// The wrapper's process group, in which the program starts.
-    group: Pid,
+    /// The wrapper's process group, in which the program starts. It may have no id.
+    group: Option<Pid>,
     relay: Relay,
     /// The terminating signals that were not ignored when `seat run` started.
     terminating: Vec<i32>,
@@ -46,7 +46,7 @@ impl Job {
     /// Starts the program with `spawn`, then moves this process out of the wrapper's process group. From there it keeps
     /// renewing the seats during Ctrl-Z, and can return them after the group has been killed.
     pub(super) fn start(spawn: impl FnOnce() -> io::Result<Pid>, signals: Signals, wrapper: Pid) -> io::Result<Job> {
-        let group = process::getpgrp();
+        let group = processes::group_of(process::getpid());
         let terminating = not_ignored(&TERMINATING);
         platform::adopt_orphans()?;
         let program = spawn()?;
@@ -143,7 +143,7 @@ impl Job {
         let Some(signal) = Signal::from_named_raw(signal) else { return };
         if reached_group.is_none() {
             processes::signal(self.program.as_raw_pid(), signal);
-        } else if process::getpgid(Some(self.program)) == Ok(self.program) {
+        } else if processes::group_of(self.program) == Some(self.program) {
             // The program has started its own group, as `timeout` does. Run directly from a shell, it would have been
             // the leader of the group that got the signal.
             processes::signal_group(self.program, signal);
@@ -166,7 +166,7 @@ impl Job {
     fn terminate(&mut self, running: &BTreeMap<i32, Process>) {
         let spare_group = self.group_terminated.is_some_and(|at| at.elapsed() < MAX_NOTICE);
         for (pid, process) in running {
-            if !(spare_group && process.group == self.group.as_raw_pid()) {
+            if !(spare_group && process.group == Pid::as_raw(self.group)) {
                 processes::signal(*pid, Signal::TERM);
             }
         }

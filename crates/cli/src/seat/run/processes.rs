@@ -43,6 +43,26 @@ impl Process {
     }
 }
 
+/// Returns the process group of `pid`, or `None` if its id is 0. That happens if the group was created outside this PID
+/// namespace, or if init has never created one.
+pub(super) fn group_of(pid: Pid) -> Option<Pid> {
+    // rustix assumes that the id is never 0, which holds only on other systems.
+    if cfg!(target_os = "linux") {
+        Pid::from_raw(Process::read(pid.as_raw_pid())?.group)
+    } else {
+        process::getpgid(Some(pid)).ok()
+    }
+}
+
+/// Returns the session of `pid`. As with [`group_of`], it may have no id.
+pub(super) fn session_of(pid: Pid) -> Option<Pid> {
+    if cfg!(target_os = "linux") {
+        Pid::from_raw(Process::read(pid.as_raw_pid())?.session)
+    } else {
+        process::getsid(Some(pid)).ok()
+    }
+}
+
 /// Returns the live descendants of this process by id, without the subtrees of `except`. In a subreaper, that includes
 /// orphans. Daemons, which start their own session, and processes that this user may not signal are left out.
 pub(super) fn descendants(except: &BTreeSet<i32>) -> BTreeMap<i32, Process> {
@@ -94,7 +114,7 @@ pub(super) fn signal(pid: i32, signal: Signal) {
 }
 
 pub(super) fn signal_group(group: Pid, signal: Signal) {
-    if group == process::getpgrp() {
+    if group_of(process::getpid()) == Some(group) {
         // In a container the group can be 1, and `kill(-1)` would signal every process.
         ignore_error(process::kill_current_process_group(signal));
     } else {

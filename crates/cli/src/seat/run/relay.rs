@@ -39,8 +39,8 @@ pub(super) struct Received {
 
 pub(super) struct Relay {
     signals: Signals,
-    /// The wrapper's process group.
-    group: Pid,
+    /// The wrapper's process group. It may have no id.
+    group: Option<Pid>,
     /// `None` if it could not be started, as in a container without `cat`.
     witness: Option<Witness>,
     /// Signals that have killed a witness, and when that was noticed.
@@ -50,11 +50,12 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Must be called after the program has started, because it replaces ignored signals with handlers.
-    pub(super) fn start(mut signals: Signals, group: Pid) -> Relay {
+    /// Must be called after the program has started, because it replaces ignored signals with handlers, and while this
+    /// process is still in `group`.
+    pub(super) fn start(mut signals: Signals, group: Option<Pid>) -> Relay {
         // This can only fail for an invalid signal number. The witness then starts with no signal ignored.
         drop(signals.add(&FORWARDED));
-        let witness = Witness::start(group).ok();
+        let witness = Witness::start(None).ok();
         Relay { signals, group, witness, witnessed: BTreeMap::new(), pending: VecDeque::new() }
     }
 
@@ -114,7 +115,8 @@ impl Relay {
             return;
         }
         self.witnessed.extend(status.ok().and_then(|status| status.signal()).map(|signal| (signal, Instant::now())));
-        self.witness = Witness::start(self.group).ok();
+        // A group without an id can be inherited, but not joined.
+        self.witness = self.group.and_then(|group| Witness::start(Some(group)).ok());
     }
 }
 
@@ -126,12 +128,16 @@ struct Witness {
 }
 
 impl Witness {
-    fn start(group: Pid) -> io::Result<Witness> {
+    /// Starts a witness in `group`, or else in the group of this process.
+    fn start(group: Option<Pid>) -> io::Result<Witness> {
         let (socket, remote) = UnixStream::pair()?;
         socket.set_read_timeout(Some(WITNESS_TIMEOUT))?;
         let mut command = Command::new("cat");
         command.stdin(OwnedFd::from(remote.try_clone()?)).stdout(OwnedFd::from(remote)).stderr(Stdio::null());
-        let child = command.process_group(group.as_raw_pid()).spawn()?;
+        if let Some(group) = group {
+            command.process_group(group.as_raw_pid());
+        }
+        let child = command.spawn()?;
         platform::disable_core_dumps(Pid::from_child(&child));
         Ok(Witness { child, socket })
     }

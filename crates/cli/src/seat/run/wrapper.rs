@@ -37,8 +37,9 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     }
     // No shell could resume the session leader's group, as under `ssh -t`, so the kernel normally discards Ctrl-Z for
     // it. It no longer does once the program's parent is in another group.
-    let group = process::getpgrp();
-    if process::getsid(None) == Ok(group) {
+    let own_pid = process::getpid();
+    let session_group = processes::group_of(own_pid).filter(|group| processes::session_of(own_pid) == Some(*group));
+    if session_group.is_some() {
         signals.add_signal(SIGTSTP).map_err(cannot_handle)?;
     }
 
@@ -53,7 +54,7 @@ pub(super) fn run() -> Result<Outcome, Failure> {
         }
         match info.si_signo {
             SIGCHLD => {}
-            SIGTSTP => processes::signal_group(group, Signal::CONT),
+            SIGTSTP => session_group.into_iter().for_each(|group| processes::signal_group(group, Signal::CONT)),
             // The terminal has sent it to the program too, and the witness cannot show that: it ignores this signal.
             SIGWINCH if info.si_code == SI_KERNEL => {}
             number => {
