@@ -19,6 +19,8 @@ use super::{ClientError, LeftClusters};
 #[derive(Clone)]
 pub struct Request {
     pub(crate) method: Method,
+    /// True if the request changes nothing.
+    is_read: bool,
     /// Path segments, not yet encoded.
     path: Vec<String>,
     query: Vec<(String, String)>,
@@ -52,6 +54,7 @@ impl Request {
         let prefix = prefix.iter().map(|segment| (*segment).to_owned());
         let path = prefix.chain(path.into_iter().map(Into::into)).collect();
         Request {
+            is_read: method == Method::GET,
             method,
             path,
             query: Vec::new(),
@@ -172,9 +175,15 @@ impl Request {
         self
     }
 
+    /// Marks a POST request as a read whose parameters are too long for a URL.
+    pub(crate) fn read_only(mut self) -> Request {
+        self.is_read = true;
+        self
+    }
+
     /// Returns true if the request is a read.
     pub(crate) fn is_read(&self) -> bool {
-        self.method == Method::GET
+        self.is_read
     }
 
     /// Returns true if the request has this query parameter.

@@ -98,3 +98,22 @@ pub struct SlaveChanges {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
 }
+
+/// A request for the [headroom](crate::api::Headroom) of slaves.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct HeadroomQuery {
+    /// The GUIDs of up to 2,000 slaves, which do not need to have reported before.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub slaves: Vec<String>,
+}
+
+impl HeadroomQuery {
+    /// Creates the request body.
+    #[must_use]
+    pub fn new(slaves: impl IntoIterator<Item = impl Into<String>>) -> HeadroomQuery {
+        HeadroomQuery { slaves: slaves.into_iter().map(Into::into).collect() }
+    }
+}
