@@ -18,7 +18,7 @@ macro_rules! pages {
 const MANUAL: Manual = Manual {
     index: include_str!("../README.md"),
     pages: pages!(
-        "agent.md" "api.md" "architecture.md" "audit.md" "cli.md" "concepts.md"
+        "agent.md" "api.md" "architecture.md" "audit.md" "budgets.md" "cli.md" "concepts.md"
         "configuration.md" "console.md" "containers.md" "design.md" "development.md"
         "dialects/elastic.md" "dialects/immuta.md" "dialects/nuix.md" "dialects/redis.md" "dialects/splunk.md"
         "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"

@@ -5,6 +5,7 @@ mod agent;
 mod api;
 mod audit;
 mod backups;
+mod budgets;
 mod checksums;
 mod clocks;
 mod config;

@@ -6,3 +6,9 @@ pub(crate) fn now_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
+
+/// Returns the time since the machine booted, or `None` on a system without `/proc`.
+pub(crate) fn uptime_ms() -> Option<i64> {
+    let text = std::fs::read_to_string("/proc/uptime").ok()?;
+    Some((text.split(' ').next()?.parse::<f64>().ok()? * 1e3) as i64)
+}

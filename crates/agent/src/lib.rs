@@ -6,14 +6,17 @@
 //! file as it needs to recognize it and to find its holes, and never sends a file's content. Only license usage logs
 //! (`usage_log`) are read line by line.
 //!
-//! The agent also reads other license servers (`source`) and reports their licenses and usage.
+//! The agent also scrapes Prometheus counters of bytes (`counter`), tells log pipelines which pools have used up their
+//! quota (`budget`), and reads other license servers (`source`) to report their licenses and usage.
 //!
-//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `meter`, `send`,
-//! `source`, `agent`.
+//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `send`, `source`,
+//! `counter`, `meter`, `budget`, `agent`.
 
 mod agent;
+mod budget;
 mod clock;
 mod config;
+mod counter;
 mod error;
 mod files;
 mod meter;
@@ -26,8 +29,12 @@ mod status;
 mod tests;
 
 pub use agent::Agent;
+pub use budget::record::GateState;
+pub use config::counter::{CounterConfig, CounterSettings};
+pub use config::gate::{GateConfig, GateFormat, GateSettings};
 pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
+pub use counter::{CounterStatus, exposition};
 pub use error::AgentError;
 pub use source::{Checked, check_sources};
-pub use status::{AgentStatus, status};
+pub use status::{AgentStatus, GateStatus, PoolStatus, status};

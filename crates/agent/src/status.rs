@@ -2,10 +2,16 @@
 
 use std::path::Path;
 
+use quartermaster_types::api::{QuotaState, Timestamp};
+
+use crate::budget::record::{GateState, Record};
+use crate::clock::now_ms;
+use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
 use crate::spool;
 use crate::spool::disk::Disk;
 use crate::spool::kept::Kept;
+use crate::spool::state::total;
 
 /// A summary of an agent's state directory.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -30,6 +36,46 @@ pub struct AgentStatus {
     pub kept_reports: usize,
     /// The bytes in these reports.
     pub kept_bytes: u64,
+    /// The time at which the cluster last provided the pools' usage.
+    pub quotas_checked: Option<Timestamp>,
+    /// What was wrong with the latest check of the quotas.
+    pub quotas_problem: Option<String>,
+    /// The pools of the agent's slaves. The list is empty if the last check was on an earlier license day.
+    pub pools: Vec<PoolStatus>,
+    /// The gate of each team.
+    pub gates: Vec<GateStatus>,
+    /// Why the gate's file is out of date, or why its command failed.
+    pub gate_problem: Option<String>,
+    /// The counters.
+    pub counters: Vec<CounterStatus>,
+}
+
+/// A pool's usage on the current license day.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct PoolStatus {
+    /// The pool's name.
+    pub name: String,
+    /// How the usage compares with the quota.
+    pub state: QuotaState,
+    /// Bytes used by all slaves of the pool.
+    pub used_bytes: u64,
+    /// The quota in bytes per day.
+    pub quota_bytes: u64,
+    /// The end of the license day.
+    pub resets: Timestamp,
+}
+
+/// A team's gate.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct GateStatus {
+    /// The team, or the slave if it does not belong to a team.
+    pub name: String,
+    /// The pool that the state depends on.
+    pub pool: String,
+    /// The state.
+    pub state: GateState,
+    /// The time at which the gate opens at the latest; `None` if it is open.
+    pub until: Option<Timestamp>,
 }
 
 /// Reads the summary of a state directory; works while an agent uses it.
@@ -40,16 +86,37 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
     let disk = Disk::new(state_dir);
     let state = spool::peek(&disk)?
         .ok_or_else(|| AgentError::new(format!("no agent spool found in {}", state_dir.display())))?;
+    let (record, now_ms) = (Record::read(&disk), now_ms());
+    let pools = record.pools(now_ms).into_iter().flatten().map(|(name, pool)| PoolStatus {
+        name: name.clone(),
+        state: pool.state,
+        used_bytes: pool.used_bytes,
+        quota_bytes: pool.quota_bytes,
+        resets: record.day_ends,
+    });
+    let gates = record.entries(now_ms).into_iter().map(|(name, entry)| GateStatus {
+        pool: record.teams.get(&name).cloned().unwrap_or_default(),
+        name,
+        state: entry.state,
+        until: (entry.state != GateState::Open).then_some(record.day_ends),
+    });
+    let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
     let (kept_reports, kept_bytes) = Kept::open(disk, 0, 0).totals();
     Ok(AgentStatus {
+        pools: pools.collect(),
+        gates: gates.collect(),
+        quotas_checked: record.checked_ms.map(Timestamp::from_millis),
+        quotas_problem: record.check_problem.clone(),
+        gate_problem: record.file_problem.clone().or_else(|| record.command_problem.clone()),
+        counters: serde_json::from_slice(&counters).unwrap_or_default(),
         kept_reports,
         kept_bytes,
         next_sequence: state.next,
         files: state.files.iter().filter(|(id, tracked)| !id.is_content() && tracked.gone_ms.is_none()).count(),
         pending_reports: state.slaves().map(|(_, slave)| slave.sealed.len() + usize::from(slave.open.is_some())).sum(),
         pending_bytes: state.pending_bytes(),
-        counted_bytes: state.slaves().map(|(_, slave)| slave.counted_bytes).sum(),
-        set_aside_bytes: state.slaves().map(|(_, slave)| slave.set_aside_bytes).sum(),
+        counted_bytes: total(state.slaves().map(|(_, slave)| slave.counted_bytes)),
+        set_aside_bytes: total(state.slaves().map(|(_, slave)| slave.set_aside_bytes)),
         slave: state.slave,
         epoch: state.epoch,
     })

@@ -6,9 +6,10 @@ use clap::{Args, Subcommand};
 use quartermaster_agent::{self, Agent, AgentSettings, WatchSettings};
 use quartermaster_client::{Client, ClientError};
 use quartermaster_server::node;
+use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::print::{Field, Kind};
+use super::print::{self, Field, Kind};
 use super::{Context, Failure};
 use crate::warnings;
 
@@ -34,7 +35,7 @@ pub(super) struct AgentCommand {
 
 #[derive(Debug, Subcommand)]
 enum AgentSubcommand {
-    /// Show how much an agent has reported and how much is pending
+    /// Show how much an agent has reported, and the state of its pools, gates and counters
     Status {
         /// The agent's state directory
         #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
@@ -73,12 +74,58 @@ const STATUS: [Field; 10] = [
     ("Bytes retained for resending", "/kept_bytes", Kind::Bytes),
 ];
 
+/// Further lines of the table. They are not in [`STATUS`], which defines the columns of the CSV output.
+const QUOTA_STATUS: [Field; 3] = [
+    ("Quotas checked", "/quotas_checked", Kind::ExactTime),
+    ("Problem with quotas", "/quotas_problem", Kind::Plain),
+    ("Problem with the gate", "/gate_problem", Kind::Plain),
+];
+
+const POOLS: [Field; 5] = [
+    ("POOL", "/name", Kind::Plain),
+    ("STATE", "/state", Kind::Plain),
+    ("USED", "/used_bytes", Kind::Bytes),
+    ("QUOTA", "/quota_bytes", Kind::Bytes),
+    ("RESETS", "/resets", Kind::Time),
+];
+
+const GATES: [Field; 4] = [
+    ("GATE", "/name", Kind::Plain),
+    ("STATE", "/state", Kind::Plain),
+    ("POOL", "/pool", Kind::Plain),
+    ("UNTIL", "/until", Kind::Time),
+];
+
+const COUNTERS: [Field; 5] = [
+    ("COUNTER", "/metric", Kind::Plain),
+    ("URL", "/url", Kind::Plain),
+    ("SERIES", "/series", Kind::Plain),
+    ("SCRAPED", "/scraped", Kind::ExactTime),
+    ("PROBLEM", "/problem", Kind::Plain),
+];
+
+/// Formats an agent's status, followed by a table for each of its lists that is not empty.
+fn describe(status: &Value) -> String {
+    let mut text = print::lines(status, &[&STATUS[..], &QUOTA_STATUS[..]].concat());
+    for (list, columns) in [("pools", &POOLS[..]), ("gates", &GATES[..]), ("counters", &COUNTERS[..])] {
+        if let Some(items) = status[list].as_array().filter(|items| !items.is_empty()) {
+            text = format!("{text}\n{}", print::table(items, columns));
+        }
+    }
+    text
+}
+
 impl AgentCommand {
     pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
         match self.command {
             Some(AgentSubcommand::Status { state_dir }) => {
                 let status = serde_json::to_value(quartermaster_agent::status(&state_dir)?);
-                context.out.one(&status.map_err(|error| Failure::failed(error.to_string()))?, &STATUS)
+                let status = status.map_err(|error| Failure::failed(error.to_string()))?;
+                if context.out.is_table() {
+                    context.out.text(&describe(&status))
+                } else {
+                    context.out.one(&status, &STATUS)
+                }
             }
             None => self.run.run(context),
         }

@@ -1,5 +1,7 @@
 //! The agent's configuration: a TOML file, overridden by flags.
 
+pub(crate) mod counter;
+pub(crate) mod gate;
 pub(crate) mod glob;
 mod paths;
 pub(crate) mod pattern;
@@ -15,6 +17,8 @@ use quartermaster_types::LogFormat;
 use quartermaster_types::text;
 use serde::Deserialize;
 
+use crate::config::counter::{CounterConfig, CounterSettings};
+use crate::config::gate::{GateConfig, GateSettings};
 use crate::config::glob::Glob;
 use crate::config::pattern::Pattern;
 use crate::config::source::{SourceConfig, SourceSettings};
@@ -39,7 +43,7 @@ const EDITOR_NAMES: [&str; 2] = [".*.sw[a-p]", "#*#"];
 /// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
 pub(crate) const MAX_LABEL_BYTES: usize = 4_096;
 /// Maximum length of a slave's or pool's name in the cluster, in characters.
-const MAX_NAME_CHARS: usize = 100;
+pub(crate) const MAX_NAME_CHARS: usize = 100;
 /// Default log filter.
 const LOG: &str = "info";
 
@@ -63,7 +67,7 @@ pub struct AgentSettings {
     /// Pool to request for this slave
     #[arg(long, value_name = "NAME")]
     pub pool: Option<String>,
-    /// Interval between scans of the files, in milliseconds [default: 5000]
+    /// Interval between scans of the files and counters, in milliseconds [default: 5000]
     #[arg(long, value_name = "MS")]
     pub scan_interval_ms: Option<u64>,
     /// Maximum size of unacknowledged reports, in bytes; measuring pauses at this limit [default: 67108864]
@@ -99,6 +103,12 @@ pub struct AgentSettings {
     /// The files to measure.
     #[arg(skip)]
     pub watch: Vec<WatchSettings>,
+    /// The Prometheus counters to measure.
+    #[arg(skip)]
+    pub counter: Vec<CounterSettings>,
+    /// The gate for a log pipeline.
+    #[arg(skip)]
+    pub gate: Option<GateSettings>,
     /// The license servers to read.
     #[arg(skip)]
     pub source: Vec<SourceSettings>,
@@ -182,6 +192,10 @@ pub struct AgentConfig {
     pub spool_bytes: u64,
     /// The files to measure.
     pub watches: Vec<Watch>,
+    /// The Prometheus counters to measure.
+    pub counters: Vec<CounterConfig>,
+    /// The gate for a log pipeline.
+    pub gate: Option<GateConfig>,
     /// The license servers to read.
     pub sources: Vec<SourceConfig>,
     /// Log filter.
@@ -229,6 +243,8 @@ impl AgentSettings {
             password_file: self.password_file.or(under.password_file),
             token_file: self.token_file.or(under.token_file),
             watch: self.watch.into_iter().chain(under.watch).collect(),
+            counter: self.counter.into_iter().chain(under.counter).collect(),
+            gate: self.gate.or(under.gate),
             source: self.source.into_iter().chain(under.source).collect(),
         }
     }
@@ -257,9 +273,14 @@ impl AgentSettings {
                 "spool_bytes must be between {least} and {most}, and scan_interval_ms must be at least 1"
             ));
         }
-        if self.watch.len() > MAX_WATCHES || (self.watch.is_empty() && self.source.is_empty()) {
+        let measures = !self.watch.is_empty() || !self.counter.is_empty();
+        if self.gate.is_some() && !measures {
+            return refused("a gate requires a [[counter]] or a [[watch]]".to_owned());
+        }
+        if self.watch.len() > MAX_WATCHES || (!measures && self.source.is_empty()) {
             return refused(format!(
-                "found {} watches, expected 1 to {MAX_WATCHES}: use [[watch]] or --watch PATH, or configure a [[source]]",
+                "found {} watches, expected 1 to {MAX_WATCHES}: use [[watch]] or --watch PATH, or configure a \
+                 [[counter]] or a [[source]]",
                 self.watch.len()
             ));
         }
@@ -268,6 +289,7 @@ impl AgentSettings {
         let existing = self.existing.unwrap_or_default();
         let watches = self.watch.into_iter().map(|watch| Watch::decide(watch, &label, existing));
         let watches = watches.collect::<Result<_, _>>()?;
+        let gate = self.gate.map(GateSettings::decide).transpose();
         Ok(AgentConfig {
             slave: self.slave,
             state_dir,
@@ -275,6 +297,8 @@ impl AgentSettings {
             scan_interval: Duration::from_millis(scan_interval_ms),
             spool_bytes,
             watches,
+            counters: counter::decide(self.counter, &label)?,
+            gate: gate.map_err(|why| AgentError::config(format!("gate: {why}")))?,
             sources: source::decide(self.source)?,
             log: self.log.unwrap_or_else(|| LOG.to_owned()),
             log_format: self.log_format.unwrap_or_default(),

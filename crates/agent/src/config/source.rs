@@ -115,7 +115,7 @@ impl SourceSettings {
         Ok(SourceConfig { name, kind, url, trust, proxy, credential: self.credential()?, zone: self.zone()? })
     }
 
-    fn trust(&self, url: &Url) -> Result<Trust, String> {
+    pub(crate) fn trust(&self, url: &Url) -> Result<Trust, String> {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         match (url.scheme(), &self.ca, &self.certificate_sha256) {
@@ -135,7 +135,7 @@ impl SourceSettings {
         }
     }
 
-    fn credential(&self) -> Result<Option<(Scheme, PathBuf)>, String> {
+    pub(crate) fn credential(&self) -> Result<Option<(Scheme, PathBuf)>, String> {
         match (self.user.clone(), self.password_file.clone(), self.token_file.clone(), self.api_key_file.clone()) {
             (None, None, None, None) => Ok(None),
             (Some(user), Some(file), None, None) => Ok(Some((Scheme::Basic { user }, file))),

@@ -1,6 +1,7 @@
 //! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
 //! reports.
 
+pub(crate) mod counters;
 pub(crate) mod resending;
 pub(crate) mod sending;
 
@@ -50,7 +51,9 @@ pub(crate) struct Meter {
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
-    /// True if the agent reports for itself, and not only for the indexers in usage logs.
+    /// The latest scrape of each counter, by key.
+    scrapes: BTreeMap<String, counters::Latest>,
+    /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
     is_slave: bool,
     full: bool,
 }
@@ -72,6 +75,7 @@ impl Meter {
             redated_reports: BTreeSet::new(),
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
+            scrapes: BTreeMap::new(),
             full: false,
         }
     }
@@ -103,7 +107,7 @@ impl Meter {
         }
         let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         let mut steps = round.steps;
-        self.report_rows(round.rows, now_ms, &mut steps);
+        steps.extend(self.report_rows(None, round.rows, now_ms));
         let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
         let committed = self.spool.commit(steps);
@@ -136,10 +140,12 @@ impl Meter {
         Ok(())
     }
 
-    /// Adds rows to the open report, and starts the next report when it becomes too large or too old.
-    fn report_rows(&self, rows: BTreeMap<Label, u64>, now_ms: u64, steps: &mut Vec<Step>) {
+    /// Returns the steps that add rows to a slave's open report, and that start the next report when it becomes too
+    /// large or too old.
+    fn report_rows(&self, owner: Option<&String>, rows: BTreeMap<Label, u64>, now_ms: u64) -> Vec<Step> {
+        let mut steps = Vec::new();
         let seal = Step::Sealed { at_ms: now_ms };
-        let (mut size, mut count) = match &self.state().open {
+        let (mut size, mut count) = match self.state().of(owner).and_then(|slave| slave.open.as_ref()) {
             Some(open) if !rows.is_empty() && open.at_ms / SLOT_MS != now_ms / SLOT_MS => {
                 steps.push(seal.clone());
                 (0, 0)
@@ -164,19 +170,19 @@ impl Meter {
         if !chunk.is_empty() {
             steps.push(Step::Measured { at_ms: now_ms, rows: chunk, weight: chunk_weight });
         }
+        steps.into_iter().map(|step| step.of(owner)).collect()
     }
 
     /// Seals the open report. While other reports wait for the cluster, rows keep accumulating instead, unless `all` is
-    /// set. If nothing was measured, an empty report shows that the slave is alive.
+    /// set, which also seals the other slaves' reports. If nothing was measured, an empty report shows that the slave
+    /// is alive.
     pub(crate) fn seal(&mut self, now_ms: u64, all: bool) -> Result<(), AgentError> {
         let state = self.state();
-        let wanted = if all { state.open.is_some() } else { state.sealed.is_empty() && self.is_slave };
-        if !wanted {
-            return Ok(());
-        }
-        match self.spool.commit(vec![Step::Sealed { at_ms: now_ms }]) {
-            Ok(()) => Ok(()),
-            Err(error) => self.give_up_or_wait(&error),
-        }
+        let is_due = |(owner, slave): &(Option<&String>, &AgentState)| {
+            let has_rows = slave.open.is_some();
+            if all { has_rows } else { owner.is_none() && slave.sealed.is_empty() && (self.is_slave || has_rows) }
+        };
+        let steps = state.slaves().filter(is_due).map(|(owner, _)| Step::Sealed { at_ms: now_ms }.of(owner)).collect();
+        self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
     }
 }

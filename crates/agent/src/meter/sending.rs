@@ -13,7 +13,7 @@ use quartermaster_client::{ClientError, Delivery, LeftClusters, Report, ReportRe
 use crate::error::AgentError;
 use crate::meter::Meter;
 use crate::scan::result::row;
-use crate::spool::state::{AgentState, SealedReport, Step};
+use crate::spool::state::{AgentState, SealedReport, Step, total};
 
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
 pub(crate) const MAX_REQUEST_BYTES: u64 = 768 << 10;
@@ -207,7 +207,7 @@ impl Meter {
 
     /// Writes a report that will never be counted to a file for inspection. Returns false if that file is full.
     pub(crate) fn set_aside(&mut self, report: &Report, result: &ReportResult) -> Result<bool, AgentError> {
-        let bytes: u64 = report.rows.iter().map(|row| row.bytes).sum();
+        let bytes = total(report.rows.iter().map(|row| row.bytes));
         let disk = self.spool.disk();
         let kept = disk.open(REFUSED).and_then(|file| {
             let end = file.metadata()?.len();
@@ -245,9 +245,11 @@ impl Meter {
 
 /// Interleaves the reports of all slaves, oldest first, so that no slave starves the others.
 fn oldest_first(state: &AgentState) -> impl Iterator<Item = (Option<&String>, &AgentState, &SealedReport)> {
-    let longest = state.slaves().map(|(_, slave)| slave.sealed.len()).max().unwrap_or_default();
-    (0..longest).flat_map(|number| {
-        state.slaves().filter_map(move |(owner, slave)| Some((owner, slave, slave.sealed.get(number)?)))
+    let mut slaves: Vec<_> = state.slaves().filter(|(_, slave)| !slave.sealed.is_empty()).collect();
+    slaves.sort_by_key(|(_, slave)| slave.sealed.front().map(|report| report.at_ms));
+    let longest = slaves.iter().map(|(_, slave)| slave.sealed.len()).max().unwrap_or_default();
+    (0..longest).flat_map(move |number| {
+        slaves.clone().into_iter().filter_map(move |(owner, slave)| Some((owner, slave, slave.sealed.get(number)?)))
     })
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report, Request};
+use quartermaster_types::api::Headroom;
 use tokio::sync::Mutex;
 
 use crate::clock::now_ms;
@@ -111,6 +112,23 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
         if let Ok(delivery) = &result {
             self.learn(&delivery.nodes);
+        }
+        self.note(result.as_ref().err());
+        result
+    }
+
+    /// Asks for the usage and quotas of these slaves' pools.
+    pub(crate) async fn headroom(&mut self, slaves: &[String]) -> Result<Headroom, ClientError> {
+        self.check_login()?;
+        if self.login.has_changed() {
+            self.client = None;
+        }
+        let client = self.client()?;
+        let mut result = client.headroom(slaves).await;
+        if result.as_ref().is_err_and(|error| error.retry_after().is_none() && !error.tried().is_empty())
+            && let Some(others) = client.with_other_nodes(&self.members)
+        {
+            result = others.headroom(slaves).await;
         }
         self.note(result.as_ref().err());
         result

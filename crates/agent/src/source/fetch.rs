@@ -59,7 +59,7 @@ impl Reader {
 }
 
 /// Returns the innermost error: those around it only say that a request has failed.
-fn cause(error: &(dyn Error + 'static)) -> String {
+pub(crate) fn cause(error: &(dyn Error + 'static)) -> String {
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
     match find_cause(error) {
         Some(rustls::Error::InvalidCertificate(CertificateError::Other(other)))

@@ -4,12 +4,12 @@
 //! Only known fields are copied. Responses are never logged or quoted, because some contain the license text.
 
 mod elastic;
-mod fetch;
+pub(crate) mod fetch;
 mod fields;
 mod redis;
 mod shape;
 mod splunk;
-mod tls;
+pub(crate) mod tls;
 pub(crate) mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,7 +11,7 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::config::source::Trust;
 
-pub(super) fn client(trust: &Trust, proxy: Option<&Proxy>) -> Result<reqwest::Client, String> {
+pub(crate) fn client(trust: &Trust, proxy: Option<&Proxy>) -> Result<reqwest::Client, String> {
     // The provider is global: an error means that it is there already.
     drop(crypto::aws_lc_rs::default_provider().install_default());
     let builder = reqwest::Client::builder()
@@ -103,6 +103,6 @@ impl ServerCertVerifier for Pinned {
 }
 
 /// SHA-256, in hex.
-pub(super) fn hash(bytes: &[u8]) -> String {
+pub(crate) fn hash(bytes: &[u8]) -> String {
     sha256(&[bytes]).map(|byte| format!("{byte:02x}")).concat()
 }

@@ -113,6 +113,13 @@ impl Disk {
         self.sync_dir()?;
         Ok(file)
     }
+
+    /// Replaces a file atomically for its readers. After a power failure, the file may be old, empty or missing.
+    pub(crate) fn replace_unsynced(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let fresh = format!("{name}.new");
+        self.write_at(&self.open(&fresh)?, bytes, 0)?;
+        self.rename(&fresh, name)
+    }
 }
 
 /// Fails a disk operation to simulate a crash in tests. All later operations fail too. Also simulates a quota.

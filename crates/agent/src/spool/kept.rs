@@ -64,7 +64,7 @@ impl Summary {
         self.last_record = self.last_record.max(frame.record);
         for KeptReport { report, .. } in &frame.reports {
             (self.oldest_ms, self.newest_ms) = (self.oldest_ms.min(report.at_ms), self.newest_ms.max(report.at_ms));
-            self.bytes += report.bytes();
+            self.bytes = self.bytes.saturating_add(report.bytes());
         }
         self.reports += frame.reports.len();
     }
@@ -122,7 +122,7 @@ impl Kept {
     pub(crate) fn totals(&mut self) -> (usize, u64) {
         (0..self.segments.len()).fold((0, 0), |(reports, bytes), index| {
             let summary = self.summary(index).unwrap_or_default();
-            (reports + summary.reports, bytes + summary.bytes)
+            (reports + summary.reports, summary.bytes.saturating_add(bytes))
         })
     }
 

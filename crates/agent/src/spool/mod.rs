@@ -5,6 +5,7 @@
 //! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame at the end
 //! of the file. That frame is ignored. Any other error means that the file is damaged and the state is lost.
 
+pub(crate) mod counters;
 pub(crate) mod disk;
 pub(crate) mod frames;
 pub(crate) mod kept;
@@ -34,11 +35,8 @@ const SLAVE: &str = "slave";
 const LOCK: &str = "lock";
 /// The format number of a frame's body.
 const FORMAT: u8 = 1;
-/// The format number of a frame with steps that version 0.1 does not support. That version then rejects the spool
-/// instead of treating it as damaged.
-const NEWER_FORMAT: u8 = 2;
-/// The format number of a frame with steps that version 0.2 does not support.
-const NEWEST_FORMAT: u8 = 3;
+/// The highest format number; see [`Step::format`].
+const NEWEST_FORMAT: u8 = 4;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
 /// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to
@@ -167,7 +165,12 @@ impl Spool {
 
     /// Rewrites the file when most of it is obsolete.
     fn compact(&mut self) -> io::Result<()> {
-        if self.end < self.base * 2 + GROWTH || self.state.pending_weight() > MAX_FRAME_WEIGHT {
+        if self.end < self.base * 2 + GROWTH { Ok(()) } else { self.rewrite() }
+    }
+
+    /// Replaces the file with one that holds only the current state, unless too much is pending.
+    pub(crate) fn rewrite(&mut self) -> io::Result<()> {
+        if self.state.pending_weight() > MAX_FRAME_WEIGHT {
             return Ok(());
         }
         let bytes = encode_state(&self.state);
@@ -255,16 +258,16 @@ fn encode_state(state: &AgentState) -> Vec<u8> {
     for step in seen.chain(state.cutoffs.iter().map(|(watch, at_ms)| Step::Cutoff(watch.clone(), *at_ms))) {
         bytes.extend_from_slice(&frame(&Frame::Steps(vec![step])));
     }
+    for (key, counter) in &state.counters {
+        bytes.extend_from_slice(&frame(&Frame::Steps(vec![Step::Scraped(key.clone(), counter.as_change())])));
+    }
     bytes
 }
 
 fn frame(frame: &Frame) -> Vec<u8> {
     let format = match frame {
-        Frame::Steps(steps) if steps.iter().any(|step| matches!(step, Step::Seen(..) | Step::Cutoff(..))) => {
-            NEWEST_FORMAT
-        }
-        Frame::Steps(steps) if !steps.iter().all(Step::is_released) => NEWER_FORMAT,
-        Frame::Whole(_) | Frame::Steps(_) => FORMAT,
+        Frame::Steps(steps) => steps.iter().map(Step::format).max().unwrap_or(FORMAT),
+        Frame::Whole(_) => FORMAT,
     };
     frames::frame(format, frame)
 }

@@ -10,6 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::file::{FileId, Mark};
+use crate::spool::counters::{CounterChange, CounterState};
 use crate::spool::seen::Seen;
 
 /// The fields that distinguish the rows of a report; an empty one is left out of the report.
@@ -99,8 +100,13 @@ pub(crate) struct SealedReport {
 
 impl SealedReport {
     pub(crate) fn bytes(&self) -> u64 {
-        self.rows.iter().map(|(_, bytes)| bytes).sum()
+        total(self.rows.iter().map(|(_, bytes)| *bytes))
     }
+}
+
+/// Adds up byte counts. The sum saturates, because a counter can claim any number.
+pub(crate) fn total(bytes: impl Iterator<Item = u64>) -> u64 {
+    bytes.fold(0, u64::saturating_add)
 }
 
 /// Everything that must survive a restart.
@@ -126,8 +132,8 @@ pub(crate) struct AgentState {
     /// record it. The spool stores it as a step.
     #[serde(skip)]
     pub(crate) sent: Option<u64>,
-    /// Other slaves that this agent reports for, by GUID: the indexers in Splunk's license usage logs. The spool stores
-    /// them as steps, and the logs, too.
+    /// Other slaves that this agent reports for, by GUID: the teams in counters, and the indexers in Splunk's license
+    /// usage logs. The spool stores them as steps, and the logs, too.
     #[serde(skip)]
     pub(crate) others: BTreeMap<String, AgentState>,
     #[serde(skip)]
@@ -138,6 +144,9 @@ pub(crate) struct AgentState {
     /// For watches with `existing = "recent"`: the time before which lines do not count.
     #[serde(skip)]
     pub(crate) cutoffs: BTreeMap<String, u64>,
+    /// The counters that have been scraped, by key.
+    #[serde(skip)]
+    pub(crate) counters: BTreeMap<String, CounterState>,
 }
 
 /// The beginning of a hash of a log's first line.
@@ -204,11 +213,16 @@ pub(crate) enum Step {
     Seen(LogId, Seen),
     /// A watch leaves out lines before this time.
     Cutoff(String, u64),
+    /// A counter was scraped.
+    Scraped(String, CounterChange),
+    /// A counter is no longer configured.
+    ForgottenCounter(String),
 }
 
 impl Step {
-    /// Returns true if version 0.1 reads this step.
-    pub(crate) const fn is_released(&self) -> bool {
+    /// Returns the format number of a frame with this step: N if version 0.N introduced the step. An older version then
+    /// rejects the spool instead of treating it as damaged.
+    pub(crate) const fn format(&self) -> u8 {
         match self {
             Step::Tracked(..)
             | Step::Forgotten(_)
@@ -216,15 +230,15 @@ impl Step {
             | Step::Measured { .. }
             | Step::Sealed { .. }
             | Step::Counted { .. }
-            | Step::SetAside { .. } => true,
+            | Step::SetAside { .. } => 1,
             Step::Sent(_)
             | Step::Renumbered { .. }
             | Step::For { .. }
             | Step::Other(_)
             | Step::Read(..)
-            | Step::Seen(..)
-            | Step::Cutoff(..)
-            | Step::ForgottenLog(_) => false,
+            | Step::ForgottenLog(_) => 2,
+            Step::Seen(..) | Step::Cutoff(..) => 3,
+            Step::Scraped(..) | Step::ForgottenCounter(_) => 4,
         }
     }
 
@@ -255,6 +269,7 @@ impl AgentState {
             logs: BTreeMap::new(),
             seen: BTreeMap::new(),
             cutoffs: BTreeMap::new(),
+            counters: BTreeMap::new(),
         }
     }
 
@@ -294,11 +309,13 @@ impl AgentState {
 
     /// Bytes that are measured but not yet acknowledged.
     pub(crate) fn pending_bytes(&self) -> u64 {
-        let bytes = |slave: &AgentState| {
-            let open = slave.open.as_ref().map_or(0, |open| open.rows.values().sum());
-            open + slave.sealed.iter().map(SealedReport::bytes).sum::<u64>()
-        };
-        self.slaves().map(|(_, slave)| bytes(slave)).sum()
+        total(self.slaves().map(|(_, slave)| slave.own_pending_bytes()))
+    }
+
+    /// The same, without the other slaves.
+    pub(crate) fn own_pending_bytes(&self) -> u64 {
+        let open = self.open.iter().flat_map(|open| open.rows.values().copied());
+        total(open.chain(self.sealed.iter().map(SealedReport::bytes)))
     }
 
     pub(crate) fn apply(&mut self, step: Step) {
@@ -308,8 +325,12 @@ impl AgentState {
             Step::Begun(watch) => drop(self.scanned_watches.insert(watch)),
             Step::Measured { at_ms, rows, weight } => self.add_rows(at_ms, rows, weight),
             Step::Sealed { at_ms } => self.seal(at_ms),
-            Step::Counted { epoch, sequence } => self.counted_bytes += self.remove_report(&epoch, sequence),
-            Step::SetAside { epoch, sequence } => self.set_aside_bytes += self.remove_report(&epoch, sequence),
+            Step::Counted { epoch, sequence } => {
+                self.counted_bytes = self.remove_report(&epoch, sequence).saturating_add(self.counted_bytes);
+            }
+            Step::SetAside { epoch, sequence } => {
+                self.set_aside_bytes = self.remove_report(&epoch, sequence).saturating_add(self.set_aside_bytes);
+            }
             Step::Sent(sequence) => self.sent = Some(sequence),
             Step::Renumbered { epoch, after } => self.renumber(epoch, after),
             Step::For { slave, step } => {
@@ -322,6 +343,8 @@ impl AgentState {
             Step::ForgottenLog(log) => drop((self.logs.remove(&log), self.seen.remove(&log))),
             Step::Seen(log, seen) => drop(self.seen.insert(log, seen)),
             Step::Cutoff(watch, at_ms) => drop(self.cutoffs.insert(watch, at_ms)),
+            Step::Scraped(key, change) => self.counters.entry(key).or_default().apply(change),
+            Step::ForgottenCounter(key) => drop(self.counters.remove(&key)),
         }
     }
 
@@ -340,7 +363,8 @@ impl AgentState {
         let open = self.open.get_or_insert_with(|| OpenReport { at_ms, ..OpenReport::default() });
         open.weight += weight;
         for (label, bytes) in rows {
-            *open.rows.entry(label).or_default() += bytes;
+            let sum = open.rows.entry(label).or_default();
+            *sum = sum.saturating_add(bytes);
         }
     }
 

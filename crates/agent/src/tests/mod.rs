@@ -2,9 +2,11 @@
 
 mod age;
 mod archives_and_links;
+mod counters;
 mod crash;
 mod files;
 pub(crate) mod fixture;
+mod gate;
 mod people;
 pub(crate) mod power;
 pub(crate) mod race;

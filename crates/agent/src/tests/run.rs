@@ -63,6 +63,11 @@ impl Node {
 
 async fn answer(mut socket: TcpStream, cluster: &Mutex<Counted>) {
     let request = read_request(&mut socket).await;
+    if request.starts_with("POST /api/v1/headroom") {
+        // This is how the releases without that route respond. The agent may already have stopped.
+        drop(socket.write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await);
+        return;
+    }
     let (_, body) = request.split_once("\r\n\r\n").expect("a body");
     let Body { reports } = serde_json::from_str(body).expect("reports");
     let delivery = cluster.lock().unwrap_or_else(PoisonError::into_inner).take(&reports);

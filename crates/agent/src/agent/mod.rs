@@ -1,13 +1,21 @@
-//! The agent's main loops, one for measuring and one for reporting. Each can also be run for a single iteration.
+//! The agent's main loops, for measuring, reporting and checking quotas. Each can also be run for a single iteration.
+
+mod counters;
+mod quotas;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quartermaster_client::{Acknowledged, Client, ClientError, Pace};
+use quartermaster_types::quantity::counted;
+use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
+use crate::agent::counters::Counters;
+use crate::budget::Budget;
 use crate::clock::now_ms;
 use crate::config::AgentConfig;
+use crate::config::gate::GateConfig;
 use crate::error::AgentError;
 use crate::meter::sending::{Batch, ResponseOutcome, fresh_name};
 use crate::meter::{MeasureResult, Meter};
@@ -30,7 +38,14 @@ pub struct Agent<C> {
     meter: Arc<Mutex<Meter>>,
     scan_interval: Duration,
     /// False if the agent only reads sources, in which case it does not act as a slave.
-    has_watches: bool,
+    measures: bool,
+    counters: Counters,
+    budget: Arc<Mutex<Budget>>,
+    gate: Option<GateConfig>,
+    /// Signals that the cluster has responded to a report.
+    reported: Notify,
+    /// Ends the wait for the next report.
+    report_now: Notify,
     sources: Vec<Reader>,
     disk: Disk,
     connection: tokio::sync::Mutex<Connection<C>>,
@@ -57,13 +72,22 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             "agent started"
         );
         let disk = spool.disk().clone();
-        let has_watches = !config.watches.is_empty();
+        let measures = !config.watches.is_empty() || !config.counters.is_empty();
         let sources = Reader::all(config.sources)?;
-        let meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
+        let mut meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
+        let team_host = config.counters.iter().find(|counter| counter.has_teams()).map(|counter| &*counter.label.host);
+        let budget = Budget::open(disk.clone(), config.gate.clone(), team_host, now_ms())?;
+        let counters = Counters::open(config.counters.clone(), &disk)?;
+        meter.configure_counters(&config.counters)?;
         Ok(Agent {
             meter: Arc::new(Mutex::new(meter)),
             scan_interval: config.scan_interval,
-            has_watches,
+            measures,
+            counters,
+            budget: Arc::new(Mutex::new(budget)),
+            gate: config.gate,
+            reported: Notify::new(),
+            report_now: Notify::new(),
             sources,
             connection: tokio::sync::Mutex::new(Connection::new(connect, disk.clone(), config.credential_files)),
             disk,
@@ -83,11 +107,17 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             }
         };
         tokio::select! {
-            ended = work, if self.has_watches => return ended,
+            ended = work, if self.measures => return ended,
+            ended = self.scrape_loop() => return ended,
+            ended = Box::pin(self.quota_loop()), if self.measures => return ended,
             () = watch::run(&self.sources, &self.disk, &self.connection) => {}
             () = stop => {}
         }
-        match timeout(STOP_TIMEOUT, self.count_all()).await {
+        let last_round = async {
+            self.scrape_all().await?;
+            self.count_all().await
+        };
+        match timeout(STOP_TIMEOUT, last_round).await {
             Ok(Ok(())) => tracing::info!("agent stopped; all reports were counted"),
             Ok(Err(error)) => tracing::warn!(%error, "agent stopped; uncounted reports remain in the spool"),
             Err(_) => tracing::warn!("agent stopped; uncounted reports remain in the spool"),
@@ -98,14 +128,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Measures and reads the sources once, and returns when the cluster has everything.
     ///
     /// # Errors
-    /// Fails if the cluster did not count every report, a source was not read, or the spool failed.
+    /// Fails if the cluster did not count every report, a counter or a source was not read, the gate was not
+    /// updated, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
-        let counted = self.count_all().await;
+        let scraped = match self.scrape_all().await? {
+            0 => Ok(()),
+            failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
+        };
+        let counted = self.count_all().await.and(scraped).and(Box::pin(self.check_quotas_once()).await);
         counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
     }
 
     async fn count_all(&self) -> Result<(), AgentError> {
-        if !self.has_watches && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
+        if !self.measures && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
             return Ok(());
         }
         // A full spool pauses measuring, so measure again once its reports have been counted.
@@ -168,6 +203,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     async fn report_loop(&self) -> Result<(), AgentError> {
         let mut pace = Pace::default();
         let mut last_error = String::new();
+        let mut next_heartbeat = Instant::now();
         self.connection.lock().await.client().map_err(AgentError::Client)?;
         loop {
             let refused = self.connection.lock().await.wait();
@@ -175,10 +211,15 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 sleep(wait.min(CREDENTIAL_CHECK_INTERVAL)).await;
                 continue;
             }
-            self.with_meter(|meter| meter.seal(now_ms(), false)).await?;
+            // Idle teams are left out of early reports, and of those that work off a backlog.
+            let heartbeat = Instant::now() >= next_heartbeat;
+            self.with_meter(move |meter| {
+                meter.seal(now_ms(), false).and_then(|()| meter.seal_teams(now_ms(), heartbeat))
+            })
+            .await?;
             let batch = self.with_meter(Meter::begin_sending).await?;
             if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? {
-                sleep(pace.failed(None)).await;
+                self.pause(pace.failed(None)).await;
                 continue;
             }
             let wait = match self.send(batch).await? {
@@ -186,6 +227,10 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                     log_recovery(&mut last_error);
                     let left = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
                     let asked = pace.after(&Ok(response));
+                    if heartbeat {
+                        next_heartbeat = Instant::now() + asked / 2;
+                    }
+                    self.reported.notify_one();
                     let wait = match outcome {
                         ResponseOutcome::All if left => Duration::ZERO,
                         ResponseOutcome::All => asked,
@@ -196,10 +241,25 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 Err(error) => {
                     log_failure(&mut last_error, &error);
                     // A rejected login has its own backoff.
-                    if login::is_refused(&error) { Duration::ZERO } else { pace.failed(error.retry_after()) }
+                    if login::is_refused(&error) {
+                        continue;
+                    }
+                    // An early report must not shorten a delay that the cluster asked for.
+                    let wait = pace.failed(error.retry_after());
+                    let asked = error.retry_after().unwrap_or_default().min(wait);
+                    sleep(asked).await;
+                    wait - asked
                 }
             };
-            sleep(wait).await;
+            self.pause(wait).await;
+        }
+    }
+
+    /// Sleeps, unless a gate needs an early report.
+    async fn pause(&self, wait: Duration) {
+        tokio::select! {
+            () = sleep(wait) => {}
+            () = self.report_now.notified() => {}
         }
     }
 
@@ -239,11 +299,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         &self,
         work: impl FnOnce(&mut Meter) -> Result<T, AgentError> + Send + 'static,
     ) -> Result<T, AgentError> {
-        let meter = Arc::clone(&self.meter);
-        // The in-memory state is updated last, so it is still consistent after a panic.
-        let work = move || work(&mut meter.lock().unwrap_or_else(PoisonError::into_inner));
-        tokio::task::spawn_blocking(work).await.map_err(AgentError::new)?
+        with_lock(&self.meter, work).await?
     }
+}
+
+/// Runs `work` with a shared value on a thread that may block on disk I/O.
+async fn with_lock<S: Send + 'static, T: Send + 'static>(
+    shared: &Arc<Mutex<S>>,
+    work: impl FnOnce(&mut S) -> T + Send + 'static,
+) -> Result<T, AgentError> {
+    let shared = Arc::clone(shared);
+    // The meter's in-memory state is updated last, so it is still consistent after a panic.
+    let work = move || work(&mut shared.lock().unwrap_or_else(PoisonError::into_inner));
+    tokio::task::spawn_blocking(work).await.map_err(AgentError::new)
 }
 
 fn log_failure(last_error: &mut String, error: &ClientError) {

@@ -1,0 +1,105 @@
+//! Scrapes each counter once per scan interval.
+
+use std::time::Instant;
+
+use futures_util::future::try_join_all;
+use quartermaster_client::{Client, ClientError};
+use quartermaster_types::api::Timestamp;
+use tokio::sync::Mutex;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::{Agent, with_lock};
+use crate::clock::now_ms;
+use crate::config::counter::CounterConfig;
+use crate::counter::endpoint::Endpoint;
+use crate::counter::{CounterStatus, STATUS_FILE};
+use crate::error::AgentError;
+use crate::spool::disk::Disk;
+
+#[derive(Debug)]
+pub(super) struct Counters {
+    endpoints: Vec<(CounterConfig, Mutex<Endpoint>)>,
+    /// In the same order as `endpoints`.
+    statuses: std::sync::Arc<std::sync::Mutex<Vec<CounterStatus>>>,
+}
+
+impl Counters {
+    pub(super) fn open(configs: Vec<CounterConfig>, disk: &Disk) -> Result<Counters, AgentError> {
+        let mut endpoints = Vec::new();
+        let mut statuses = Vec::new();
+        for config in configs {
+            let (metric, url) = (config.settings.metric.clone(), config.shown_url().to_owned());
+            let endpoint = Endpoint::new(config.clone(), disk);
+            let endpoint = endpoint.map_err(|why| AgentError::config(format!("counter {metric}: {why}")))?;
+            endpoints.push((config, Mutex::new(endpoint)));
+            statuses.push(CounterStatus { metric, url, ..CounterStatus::default() });
+        }
+        if let Err(error) = disk.remove(STATUS_FILE) {
+            tracing::debug!(%error, "cannot remove the counters' previous status");
+        }
+        Ok(Counters { endpoints, statuses: std::sync::Arc::new(statuses.into()) })
+    }
+}
+
+impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Runs until the spool fails. Each counter has its own pace, so that a slow one delays no other.
+    pub(super) async fn scrape_loop(&self) -> Result<(), AgentError> {
+        try_join_all((0..self.counters.endpoints.len()).map(|number| self.keep_scraping(number))).await?;
+        std::future::pending().await
+    }
+
+    async fn keep_scraping(&self, number: usize) -> Result<(), AgentError> {
+        let mut rounds = interval(self.scan_interval);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            rounds.tick().await;
+            self.scrape(number).await?;
+        }
+    }
+
+    /// Scrapes each counter once, and returns how many could not be scraped.
+    pub(super) async fn scrape_all(&self) -> Result<usize, AgentError> {
+        let scraped = try_join_all((0..self.counters.endpoints.len()).map(|number| self.scrape(number))).await?;
+        Ok(scraped.into_iter().filter(|is_scraped| !is_scraped).count())
+    }
+
+    /// Returns false if the counter could not be scraped.
+    async fn scrape(&self, number: usize) -> Result<bool, AgentError> {
+        let (config, endpoint) = &self.counters.endpoints[number];
+        let (config, began) = (config.clone(), Instant::now());
+        let scrape = endpoint.lock().await.scrape().await;
+        let series = scrape.as_ref().ok().map(|scrape| scrape.series.len());
+        let problem = self
+            .with_meter(move |meter| match scrape {
+                Ok(scrape) => Ok(meter.count_scrape(&config, &scrape, began, now_ms())?.map(str::to_owned)),
+                Err(why) => {
+                    meter.scrape_failed(&config);
+                    Ok(Some(format!("cannot scrape: {why}")))
+                }
+            })
+            .await?;
+        let disk = self.disk.clone();
+        with_lock(&self.counters.statuses, move |statuses| {
+            note(&mut statuses[number], series, problem);
+            if let Err(error) = disk.replace_unsynced(STATUS_FILE, &serde_json::to_vec(statuses).unwrap_or_default()) {
+                tracing::debug!(%error, "cannot save the counters' status");
+            }
+        })
+        .await?;
+        Ok(series.is_some())
+    }
+}
+
+/// Updates a counter's status after a scrape, and logs any change in its problem.
+fn note(status: &mut CounterStatus, series: Option<usize>, problem: Option<String>) {
+    let (metric, url) = (&status.metric, &status.url);
+    match &problem {
+        same if *same == status.problem => {}
+        Some(why) => tracing::warn!(metric, url, why, "the counter has a problem"),
+        None => tracing::info!(metric, url, "the counter is working again"),
+    }
+    status.problem = problem;
+    if let Some(series) = series {
+        (status.series, status.scraped) = (series, Some(Timestamp::from_millis(now_ms())));
+    }
+}

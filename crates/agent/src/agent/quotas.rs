@@ -1,0 +1,126 @@
+//! Asks the cluster for the pools' usage, and keeps the gate up to date.
+//!
+//! The file and the command each have their own loop, so that neither an unresponsive cluster nor a hanging command
+//! delays the reopening at the end of the day.
+
+use std::time::Duration;
+
+use quartermaster_client::{Client, ClientError};
+use quartermaster_types::api::MAX_HEADROOM_SLAVES;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{Agent, with_lock};
+use crate::budget::record::Entries;
+use crate::budget::{command, is_unsupported};
+use crate::clock::now_ms;
+use crate::config::gate::GateConfig;
+use crate::error::AgentError;
+
+/// Minimum interval between checks for an agent without a gate, which checks after it has reported.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The same, if the cluster is too old to respond.
+const UNSUPPORTED_CHECK_INTERVAL: Duration = Duration::from_mins(10);
+/// Interval at which the file and the command catch up with the states. The wall clock is polled because it may jump.
+const TICK: Duration = Duration::from_millis(500);
+/// The delay before a failed command is retried doubles from the first value to the second.
+const COMMAND_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
+
+impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Runs until a blocking task panics.
+    pub(super) async fn quota_loop(&self) -> Result<(), AgentError> {
+        let Some(gate) = &self.gate else {
+            loop {
+                self.reported.notified().await;
+                let is_old = self.check_quotas().await?.as_ref().is_some_and(is_unsupported);
+                sleep(if is_old { UNSUPPORTED_CHECK_INTERVAL } else { MIN_CHECK_INTERVAL }).await;
+            }
+        };
+        tokio::select! {
+            ended = self.check_loop(gate) => ended,
+            ended = self.file_loop() => ended,
+            ended = self.command_loop(gate), if !gate.command.is_empty() => ended,
+        }
+    }
+
+    /// Checks the quotas and updates the gate once. Fails if there is a gate and it is not working.
+    pub(super) async fn check_quotas_once(&self) -> Result<(), AgentError> {
+        if self.gate.is_some() || self.with_meter(|meter| Ok(meter.has_answer)).await? {
+            self.check_quotas().await?;
+        }
+        let Some(gate) = &self.gate else { return Ok(()) };
+        let changes = with_lock(&self.budget, |budget| {
+            budget.refresh(now_ms());
+            budget.changes()
+        });
+        let changes = changes.await?;
+        if !changes.is_empty() && !gate.command.is_empty() {
+            self.announce(gate, changes).await?;
+        }
+        let problem = with_lock(&self.budget, |budget| budget.problem().cloned()).await?;
+        problem.map_or(Ok(()), |why| Err(AgentError::new(format!("cannot update the gate: {why}"))))
+    }
+
+    async fn check_loop(&self, gate: &GateConfig) -> Result<(), AgentError> {
+        loop {
+            let began = Instant::now();
+            let asked = self.check_quotas().await?.and_then(|error| error.retry_after()).unwrap_or_default();
+            sleep_until(began + gate.check_interval.max(asked.min(UNSUPPORTED_CHECK_INTERVAL))).await;
+        }
+    }
+
+    /// Asks the cluster for the pools' usage. Returns the error if that fails.
+    async fn check_quotas(&self) -> Result<Option<ClientError>, AgentError> {
+        let pending = self.with_meter(|meter| Ok(meter.pending_by_slave())).await?;
+        let slaves: Vec<String> = pending.keys().take(MAX_HEADROOM_SLAVES).cloned().collect();
+        let response = self.connection.lock().await.headroom(&slaves).await;
+        let error = response.as_ref().err().cloned();
+        let is_urgent = with_lock(&self.budget, move |budget| match response {
+            Ok(headroom) => budget.update(headroom, &pending, now_ms()),
+            Err(error) => {
+                budget.check_failed(&error);
+                false
+            }
+        });
+        if is_urgent.await? {
+            self.report_now.notify_one();
+        }
+        Ok(error)
+    }
+
+    async fn file_loop(&self) -> Result<(), AgentError> {
+        loop {
+            sleep(TICK).await;
+            with_lock(&self.budget, |budget| budget.refresh(now_ms())).await?;
+        }
+    }
+
+    async fn command_loop(&self, gate: &GateConfig) -> Result<(), AgentError> {
+        let mut failed = Entries::new();
+        let (mut backoff, mut retry_at) = (COMMAND_BACKOFF.0, Instant::now());
+        loop {
+            let changes = with_lock(&self.budget, |budget| budget.changes()).await?;
+            // A new change does not wait for the backoff.
+            if !changes.is_empty() && (changes != failed || Instant::now() >= retry_at) {
+                if self.announce(gate, changes.clone()).await? {
+                    (failed, backoff) = (Entries::new(), COMMAND_BACKOFF.0);
+                } else {
+                    (failed, retry_at) = (changes, Instant::now() + backoff);
+                    backoff = (backoff * 2).min(COMMAND_BACKOFF.1);
+                }
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    /// Runs the command for these changes, and returns true if it succeeded.
+    async fn announce(&self, gate: &GateConfig, changes: Entries) -> Result<bool, AgentError> {
+        let (input, changes) = with_lock(&self.budget, |budget| (budget.begin_command(&changes), changes)).await?;
+        let result = match input {
+            Ok(input) => command::run(gate, input).await,
+            Err(why) => Err(why),
+        };
+        let has_succeeded = result.is_ok();
+        with_lock(&self.budget, |budget| budget.end_command(changes, result)).await?;
+        Ok(has_succeeded)
+    }
+}

@@ -1,0 +1,237 @@
+//! Tracks how much of their quotas the agent's pools have used, and operates the gate: a file and a command that tell a
+//! log pipeline which teams are open, near or closed.
+//!
+//! The gate fails open. A state lasts only until the end of the license day in which the cluster reported it.
+
+pub(crate) mod command;
+mod file;
+pub(crate) mod record;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+
+use quartermaster_client::ClientError;
+use quartermaster_types::api::{Headroom, QuotaState};
+use quartermaster_types::quantity::human;
+
+use crate::budget::record::{Entries, GateState, Record};
+use crate::config::gate::GateConfig;
+use crate::error::AgentError;
+use crate::spool::disk::Disk;
+
+/// The file in the state directory that is the command's standard input.
+const COMMAND_INPUT: &str = "gate-changes";
+/// Pending usage of at least the quota divided by this is reported early, so that a burst cannot skip the state `near`.
+const BURST_DIVISOR: u64 = 100;
+
+#[derive(Debug)]
+pub(crate) struct Budget {
+    disk: Disk,
+    gate: Option<GateConfig>,
+    /// The `@HOST` at the end of the names of the teams' slaves; `None` if no counter has teams.
+    team_suffix: Option<String>,
+    record: Record,
+    /// The record as it is on disk.
+    saved: Record,
+    /// The entries that the gate's file has.
+    published: Entries,
+    /// The pool states that this process has logged.
+    logged: BTreeMap<String, QuotaState>,
+}
+
+impl Budget {
+    /// Loads the stored state and brings the gate's file up to date. `team_host` is the host in the teams' slaves.
+    pub(crate) fn open(
+        disk: Disk,
+        gate: Option<GateConfig>,
+        team_host: Option<&str>,
+        now_ms: u64,
+    ) -> Result<Budget, AgentError> {
+        let directory = gate.as_ref().and_then(|gate| gate.file.as_deref()).and_then(Path::parent);
+        if let Some(directory) = directory.filter(|directory| !directory.is_dir()) {
+            return Err(AgentError::config(format!(
+                "gate: directory {} not found: create it, and allow the agent to write to it",
+                directory.display()
+            )));
+        }
+        let saved = Record::read(&disk);
+        let thresholds = gate.as_ref().map(|gate| gate.thresholds);
+        let mut record = Record { thresholds, check_problem: None, file_problem: None, ..saved.clone() };
+        if gate.as_ref().is_none_or(|gate| gate.command.is_empty()) {
+            (record.announced, record.command_problem) = (BTreeMap::new(), None);
+        }
+        let team_suffix = team_host.map(|host| format!("@{host}"));
+        let mut budget =
+            Budget { disk, gate, team_suffix, record, saved, published: Entries::new(), logged: BTreeMap::new() };
+        budget.refresh(now_ms);
+        Ok(budget)
+    }
+
+    /// Returns the first reason why the gate is not working, if any.
+    pub(crate) fn problem(&self) -> Option<&String> {
+        let Record { check_problem, file_problem, command_problem, .. } = &self.record;
+        [check_problem, file_problem, command_problem].into_iter().flatten().next()
+    }
+
+    /// Processes the cluster's response. `pending` has each slave's unreported bytes. Returns true if the gates depend
+    /// on these bytes, so that they should be reported now.
+    pub(crate) fn update(&mut self, headroom: Headroom, pending: &BTreeMap<String, u64>, now_ms: u64) -> bool {
+        let is_urgent = self.is_urgent(&headroom, pending);
+        // A team may have used up its quota on other machines before it first appears on this one.
+        let patterns = headroom.patterns.iter().filter(|_| self.gate.is_some() && self.team_suffix.is_some());
+        let patterns = patterns.filter_map(|(pattern, pool)| Some((pattern.strip_suffix("@*")?, pool)));
+        let slaves = headroom.slaves.iter().filter_map(|(slave, pool)| Some((self.team_of(slave), pool.as_ref()?)));
+        let teams: BTreeMap<String, String> =
+            patterns.chain(slaves).map(|(team, pool)| (team.to_owned(), pool.clone())).collect();
+        let usage = |pool: &String| Some((pool.clone(), *headroom.pools.get(pool)?));
+        self.record.pools = teams.values().filter_map(usage).collect();
+        self.record.teams = teams;
+        self.record.checked_ms = Some(now_ms);
+        self.record.day_ends = headroom.day_ends;
+        self.record.expires_ms =
+            now_ms.saturating_add(headroom.day_ends.millis().saturating_sub(headroom.now.millis()));
+        let denied = headroom.denied.first().map(|slave| {
+            format!("this user may not report for {} of the agent's slaves, such as {slave}", headroom.denied.len())
+        });
+        self.set_check_problem(denied);
+        self.log_pools();
+        self.refresh(now_ms);
+        is_urgent
+    }
+
+    /// Records that the cluster did not provide the pools' usage. The last states remain until the day ends.
+    pub(crate) fn check_failed(&mut self, error: &ClientError) {
+        self.set_check_problem(Some(if is_unsupported(error) {
+            "the cluster does not provide quotas to agents: upgrade all nodes to version 0.4 or newer".to_owned()
+        } else {
+            error.to_string()
+        }));
+        self.save();
+    }
+
+    /// Writes the gate's file if it is out of date, for example because the day has ended.
+    pub(crate) fn refresh(&mut self, now_ms: u64) {
+        let entries = self.record.entries(now_ms);
+        let target = self.gate.as_ref().and_then(|gate| Some((gate.file.as_deref()?, gate.format)));
+        let problem = target.and_then(|(path, format)| {
+            let error = file::write(path, &file::render(&entries, format)).err()?;
+            Some(format!("cannot write {}: {error}", path.display()))
+        });
+        if problem.is_none() {
+            for (team, entry) in &entries {
+                if self.published.get(team).copied().unwrap_or_default().state != entry.state {
+                    tracing::info!(team, pool = self.record.teams.get(team), "the gate is {}", entry.state);
+                }
+            }
+            self.published = entries;
+        } else if problem != self.record.file_problem {
+            tracing::error!(why = problem, "cannot update the gate's file; will retry");
+        }
+        self.record.file_problem = problem;
+        self.save();
+    }
+
+    /// Returns the entries that the command has not been told about yet.
+    pub(crate) fn changes(&self) -> Entries {
+        // The command may reload the file, so it waits until the file is up to date.
+        if self.record.file_problem.is_some() {
+            return Entries::new();
+        }
+        let announced = &self.record.announced;
+        let change = |team: &String| {
+            let entry = self.published.get(team).copied().unwrap_or_default();
+            let known = announced.get(team).copied().unwrap_or(Some(Default::default()));
+            (known != Some(entry)).then(|| (team.clone(), entry))
+        };
+        self.published.keys().chain(announced.keys()).filter_map(change).collect()
+    }
+
+    /// Records that the command is about to run, and returns its standard input.
+    pub(crate) fn begin_command(&mut self, changes: &Entries) -> Result<File, String> {
+        self.record.announced.extend(changes.keys().map(|team| (team.clone(), None)));
+        self.save();
+        let written = self.disk.replace_unsynced(COMMAND_INPUT, file::csv_rows(changes).as_bytes());
+        let input = written.and_then(|()| File::open(self.disk.path(COMMAND_INPUT)));
+        input.map_err(|error| format!("cannot write {}: {error}", self.disk.path(COMMAND_INPUT).display()))
+    }
+
+    /// Records the command's result.
+    pub(crate) fn end_command(&mut self, changes: Entries, result: Result<(), String>) {
+        match &result {
+            Ok(()) => {
+                tracing::info!(changes = changes.len(), "the gate's command succeeded");
+                self.record.announced.extend(changes.into_iter().map(|(team, entry)| (team, Some(entry))));
+                self.record.announced.retain(|_, entry| entry.is_none_or(|entry| entry.state != GateState::Open));
+            }
+            Err(why) => tracing::error!(why, "the gate's command failed; will retry"),
+        }
+        self.record.command_problem = result.err();
+        self.save();
+    }
+
+    fn team_of<'a>(&self, slave: &'a str) -> &'a str {
+        self.team_suffix.as_deref().and_then(|suffix| slave.strip_suffix(suffix)).unwrap_or(slave)
+    }
+
+    fn is_urgent(&self, headroom: &Headroom, pending: &BTreeMap<String, u64>) -> bool {
+        let Some(gate) = &self.gate else { return false };
+        pending.iter().filter(|(_, bytes)| **bytes > 0).any(|(slave, bytes)| {
+            let pool = headroom.slaves.get(slave).and_then(|pool| headroom.pools.get(pool.as_ref()?));
+            pool.is_some_and(|pool| match GateState::of(pool, gate.thresholds) {
+                GateState::Open => *bytes >= pool.quota_bytes / BURST_DIVISOR,
+                GateState::Near => true,
+                GateState::Closed => false,
+            })
+        })
+    }
+
+    fn set_check_problem(&mut self, problem: Option<String>) {
+        match &problem {
+            same if *same == self.record.check_problem => {}
+            // Without a gate, nothing depends on the quotas, and failed reports have their own message.
+            why if self.gate.is_none() => tracing::debug!(why, "the result of checking the quotas has changed"),
+            Some(why) => tracing::warn!(why, "cannot check the quotas; gates keep their state until the day ends"),
+            None => tracing::info!("the quotas can be checked again"),
+        }
+        self.record.check_problem = problem;
+    }
+
+    fn log_pools(&mut self) {
+        let resets = self.record.day_ends.to_string();
+        for (pool, usage) in &self.record.pools {
+            if self.logged.get(pool).copied().unwrap_or(QuotaState::Ok) == usage.state {
+                continue;
+            }
+            let (used, quota) = (human(usage.used_bytes), human(usage.quota_bytes));
+            match usage.state {
+                QuotaState::Near => tracing::warn!(pool, used, quota, resets, "the pool is near its quota"),
+                QuotaState::Over => tracing::warn!(pool, used, quota, resets, "the pool is over its quota"),
+                _ => tracing::info!(pool, used, quota, resets, "the pool is within its quota again"),
+            }
+        }
+        self.logged = self.record.pools.iter().map(|(pool, usage)| (pool.clone(), usage.state)).collect();
+    }
+
+    /// Stores the record if it has changed. After a failure, the next call tries again.
+    fn save(&mut self) {
+        if self.record == self.saved {
+            return;
+        }
+        let bytes = serde_json::to_vec(&self.record).unwrap_or_default();
+        // Without a gate, the record only serves `agent status`.
+        let written = match self.gate {
+            Some(_) => self.disk.replace(record::NAME, &bytes).map(drop),
+            None => self.disk.replace_unsynced(record::NAME, &bytes),
+        };
+        match written {
+            Ok(()) => self.saved.clone_from(&self.record),
+            Err(error) => tracing::debug!(%error, "cannot save the quotas"),
+        }
+    }
+}
+
+/// Returns true if the node is too old to have the headroom route.
+pub(crate) const fn is_unsupported(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { status: 404 | 405, .. })
+}

@@ -1,0 +1,123 @@
+//! Settings for counters, which are Prometheus metrics that count bytes.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use reqwest::Url;
+use serde::Deserialize;
+
+use super::{MAX_LABEL_BYTES, MAX_NAME_CHARS, is_name};
+use crate::error::AgentError;
+use crate::spool::state::Label;
+
+/// Maximum number of counters per agent.
+const MAX_COUNTERS: usize = 256;
+/// Maximum length of the host in `TEAM@HOST`, in characters. The rest of a slave's name is left for the team.
+const MAX_HOST_CHARS: usize = MAX_NAME_CHARS - 30;
+
+/// One `[[counter]]` table of the file.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CounterSettings {
+    /// The URL of one process's metrics.
+    pub url: String,
+    /// The metric's name, as it appears in the samples.
+    pub metric: String,
+    /// The label values that a series must have to be counted.
+    #[serde(default, rename = "match")]
+    pub matching: BTreeMap<String, String>,
+    /// The label that names the team. Each team is reported as the slave `TEAM@HOST`.
+    pub slave_label: Option<String>,
+    /// The label that names the sourcetype.
+    pub sourcetype_label: Option<String>,
+    /// The sourcetype of series without that label.
+    pub sourcetype: Option<String>,
+    /// CA certificates to trust instead of the system's.
+    pub ca: Option<PathBuf>,
+    /// The SHA-256 of the server's certificate, to pin it instead of verifying a CA and a name.
+    pub certificate_sha256: Option<String>,
+    /// The HTTP proxy through which the server is reached.
+    pub proxy: Option<String>,
+    /// The user to log in as.
+    pub user: Option<String>,
+    /// File with that user's password.
+    pub password_file: Option<PathBuf>,
+    /// File with a bearer token.
+    pub token_file: Option<PathBuf>,
+}
+
+/// A validated counter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CounterConfig {
+    /// Identifies the counter in the agent's state. It includes every setting that selects series, because a series
+    /// that is newly selected under an old key would count in full.
+    pub(crate) key: String,
+    pub(crate) url: Url,
+    /// The label of a series without a sourcetype of its own.
+    pub(crate) label: Label,
+    pub(crate) settings: CounterSettings,
+}
+
+pub(super) fn decide(all: Vec<CounterSettings>, under: &Label) -> Result<Vec<CounterConfig>, AgentError> {
+    if all.len() > MAX_COUNTERS {
+        return Err(AgentError::config(format!("found {} counters, but the limit is {MAX_COUNTERS}", all.len())));
+    }
+    let mut counters: Vec<CounterConfig> = Vec::new();
+    for settings in all {
+        let metric = settings.metric.clone();
+        let refused = |why: String| AgentError::config(format!("counter {metric}: {why}"));
+        let counter = CounterConfig::decide(settings, under).map_err(refused)?;
+        if counters.iter().any(|other| other.overlaps(&counter)) {
+            return Err(refused(
+                "another counter can select the same series, which would count twice: give them different values \
+                 for a label in `match`"
+                    .to_owned(),
+            ));
+        }
+        counters.push(counter);
+    }
+    Ok(counters)
+}
+
+impl CounterConfig {
+    fn decide(settings: CounterSettings, under: &Label) -> Result<CounterConfig, String> {
+        let url = Url::parse(settings.url.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = url.ok_or("invalid url: expected a URL such as http://127.0.0.1:3903/metrics")?;
+        if !url.username().is_empty() || url.password().is_some() {
+            return Err("url must not contain credentials: use user and password_file".to_owned());
+        }
+        let names = settings.matching.keys().chain(&settings.slave_label).chain(&settings.sourcetype_label);
+        let is_invalid = |name: &&String| name.is_empty() || name.contains(['{', '}', '=', '"', '*', ' ']);
+        if let Some(name) = names.chain([&settings.metric]).find(is_invalid) {
+            return Err(format!("invalid metric or label name `{name}`: to select series by label, use `match`"));
+        }
+        if settings.slave_label.is_some() && !(is_name(&under.host) && under.host.chars().count() <= MAX_HOST_CHARS) {
+            return Err(format!("slave_label needs a host of 1 to {MAX_HOST_CHARS} characters without `/`"));
+        }
+        let sourcetype = settings.sourcetype.clone().unwrap_or_default();
+        let label = Label { sourcetype, source: settings.metric.clone(), ..under.clone() };
+        if [&label.sourcetype, &label.source, &label.host, &label.index].iter().any(|text| text.len() > MAX_LABEL_BYTES)
+        {
+            return Err(format!("a metric, sourcetype, host or index is longer than {MAX_LABEL_BYTES} bytes"));
+        }
+        let key = serde_json::json!([url.as_str(), settings.metric, settings.matching]).to_string();
+        Ok(CounterConfig { key, url, label, settings })
+    }
+
+    fn overlaps(&self, other: &CounterConfig) -> bool {
+        let differs = |(label, value)| other.settings.matching.get::<String>(label).is_some_and(|other| other != value);
+        self.url == other.url
+            && self.settings.metric == other.settings.metric
+            && !self.settings.matching.iter().any(differs)
+    }
+
+    /// Returns true if the counter's series are reported as one slave per team.
+    pub(crate) const fn has_teams(&self) -> bool {
+        self.settings.slave_label.is_some()
+    }
+
+    /// Returns the URL for messages. The query is omitted, because it may contain a secret.
+    pub(crate) fn shown_url(&self) -> &str {
+        self.url.as_str().split('?').next().unwrap_or_default()
+    }
+}

@@ -1,0 +1,118 @@
+//! Settings for the gate, which tells a log pipeline which teams have used up their quota.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Default interval between requests for the pools' usage, in milliseconds.
+const CHECK_INTERVAL_MS: u64 = 10_000;
+/// Default time limit of the command, in milliseconds.
+const COMMAND_TIMEOUT_MS: u64 = 30_000;
+/// Allowed range of both, in milliseconds.
+const TIME_RANGE: std::ops::RangeInclusive<u64> = 100..=3_600_000;
+/// The whole quota, in basis points (hundredths of a percent).
+pub(crate) const WHOLE: u64 = 10_000;
+/// The default of `close_at`. It is below 100% because a pool that ends the day over its quota gets a warning.
+const CLOSE_AT: u64 = 9_800;
+/// The default of `near_at`.
+const NEAR_AT: u64 = 9_000;
+
+/// The `[gate]` table of the file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct GateSettings {
+    /// The file that lists each team's state.
+    pub file: Option<PathBuf>,
+    /// The format of that file.
+    pub format: Option<GateFormat>,
+    /// The share of the quota at which a team is near, such as `90%`.
+    pub near_at: Option<String>,
+    /// The share of the quota at which a team is closed, such as `98%`.
+    pub close_at: Option<String>,
+    /// Interval between requests for the pools' usage, in milliseconds.
+    pub check_interval_ms: Option<u64>,
+    /// The program and its arguments to run when a state changes.
+    pub command: Option<Vec<String>>,
+    /// The command's time limit, in milliseconds.
+    pub command_timeout_ms: Option<u64>,
+}
+
+/// The format of the gate's file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum GateFormat {
+    /// The columns `name`, `state` and `until`, with a header.
+    #[default]
+    Csv,
+    /// A lookup table for rsyslog.
+    Rsyslog,
+}
+
+/// The shares of a quota at which the state changes, in basis points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Thresholds {
+    pub(crate) near_at: u64,
+    pub(crate) close_at: u64,
+}
+
+/// A validated gate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GateConfig {
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) format: GateFormat,
+    pub(crate) thresholds: Thresholds,
+    pub(crate) check_interval: Duration,
+    /// The program and its arguments; empty if there is no command.
+    pub(crate) command: Vec<String>,
+    pub(crate) command_timeout: Duration,
+}
+
+impl GateSettings {
+    pub(super) fn decide(self) -> Result<GateConfig, String> {
+        match &self.file {
+            None if self.command.is_none() => return Err("set file, command or both".to_owned()),
+            None if self.format.is_some() => return Err("format requires file".to_owned()),
+            Some(file) if !file.is_absolute() || file.file_name().is_none() || file.is_dir() => {
+                return Err(format!("file must be the absolute path of a file, but is {}", file.display()));
+            }
+            Some(_) | None => {}
+        }
+        let has_program = |command: &Vec<String>| command.first().is_some_and(|path| Path::new(path).is_absolute());
+        if !self.command.as_ref().is_none_or(has_program) {
+            return Err("command must start with a program's absolute path, such as [\"/usr/bin/logger\"]".to_owned());
+        }
+        let close_at = share("close_at", self.close_at.as_deref())?.unwrap_or(CLOSE_AT);
+        let near_by_default = if close_at > NEAR_AT { NEAR_AT } else { close_at * NEAR_AT / WHOLE };
+        let near_at = share("near_at", self.near_at.as_deref())?.unwrap_or(near_by_default);
+        if near_at >= close_at {
+            return Err("near_at must be less than close_at".to_owned());
+        }
+        Ok(GateConfig {
+            file: self.file,
+            format: self.format.unwrap_or_default(),
+            thresholds: Thresholds { near_at, close_at },
+            check_interval: time("check_interval_ms", self.check_interval_ms.unwrap_or(CHECK_INTERVAL_MS))?,
+            command: self.command.unwrap_or_default(),
+            command_timeout: time("command_timeout_ms", self.command_timeout_ms.unwrap_or(COMMAND_TIMEOUT_MS))?,
+        })
+    }
+}
+
+/// Parses a percentage into basis points.
+fn share(key: &str, text: Option<&str>) -> Result<Option<u64>, String> {
+    let Some(text) = text else { return Ok(None) };
+    let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
+    match percent.filter(|percent| (1.0..=1_000.0).contains(percent)) {
+        Some(percent) => Ok(Some((percent * 100.0).round() as u64)),
+        None => Err(format!("invalid {key} `{text}`: expected a percentage from 1% to 1000%")),
+    }
+}
+
+fn time(key: &str, ms: u64) -> Result<Duration, String> {
+    if TIME_RANGE.contains(&ms) {
+        Ok(Duration::from_millis(ms))
+    } else {
+        Err(format!("{key} must be between {} and {}", TIME_RANGE.start(), TIME_RANGE.end()))
+    }
+}

@@ -1,0 +1,31 @@
+//! Measures usage by scraping Prometheus counters of bytes.
+//!
+//! A series' new value and its increase are written to the spool together, like a file's offset and its growth. Where
+//! two scrapes leave it unclear whether bytes were already counted, they are not counted.
+
+pub(crate) mod endpoint;
+pub mod exposition;
+pub(crate) mod increase;
+pub(crate) mod scrape;
+
+use quartermaster_types::api::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// The file in the state directory that holds each counter's [`CounterStatus`].
+pub(crate) const STATUS_FILE: &str = "counters";
+
+/// The outcome of a counter's latest scrapes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CounterStatus {
+    /// The metric's name.
+    pub metric: String,
+    /// The URL, without its query.
+    pub url: String,
+    /// The number of series that the last successful scrape selected.
+    pub series: usize,
+    /// The time of the last successful scrape.
+    pub scraped: Option<Timestamp>,
+    /// What was wrong with the latest scrape.
+    pub problem: Option<String>,
+}

@@ -1,0 +1,92 @@
+//! Selects a counter's series from a response.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::codec::sha256::sha256;
+
+use super::exposition::{self, Line, Sample};
+use crate::config::counter::CounterSettings;
+use crate::config::{MAX_LABEL_BYTES, MAX_NAME_CHARS};
+use crate::spool::counters::{Process, SeriesId};
+
+/// Maximum number of series per counter.
+const MAX_SERIES: usize = 100_000;
+/// The end of the name of the metric that holds a process's start time. Some programs add a prefix.
+const START_TIME: &str = "process_start_time_seconds";
+/// The latest plausible start time, in seconds. It keeps the arithmetic on times from overflowing.
+const MAX_START_SECONDS: f64 = 1e12;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Series {
+    /// Empty if the series belongs to the agent's own slave.
+    pub(crate) team: String,
+    pub(crate) sourcetype: String,
+    pub(crate) value: f64,
+}
+
+/// The selected series of one complete response.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Scrape {
+    pub(crate) process: Option<Process>,
+    pub(crate) series: BTreeMap<SeriesId, Series>,
+}
+
+impl Scrape {
+    /// Parses a response. For the two times, see [`Process`].
+    pub(crate) fn parse(
+        text: &str,
+        settings: &CounterSettings,
+        scraped_ms: i64,
+        uptime_ms: Option<i64>,
+    ) -> Result<Scrape, String> {
+        let mut series = BTreeMap::new();
+        let mut starts = Vec::new();
+        for line in exposition::parse(text) {
+            match line.map_err(|why| format!("the response is not in the Prometheus text format: {why}"))? {
+                Line::Type { name, kind: "gauge" } if name == settings.metric => {
+                    return Err("the metric is a gauge, not a counter".to_owned());
+                }
+                Line::Sample(sample) if is_selected(&sample, settings) => {
+                    // Like Prometheus, keep the first of several samples of a series.
+                    series.entry(id(&sample)).or_insert_with(|| Series::of(&sample, settings));
+                    if series.len() > MAX_SERIES {
+                        return Err(format!("the metric has more than {MAX_SERIES} series: select fewer with `match`"));
+                    }
+                }
+                Line::Sample(sample) if sample.name.ends_with(START_TIME) => {
+                    starts.push((sample.name == START_TIME && sample.labels.is_empty(), sample.value));
+                }
+                Line::Sample(_) | Line::Type { .. } => {}
+            }
+        }
+        // A program may also relay the start times of other processes, which say nothing about its own counters.
+        let own = starts.iter().find(|(is_standard, _)| *is_standard || starts.len() == 1);
+        let started = own.map(|(_, seconds)| *seconds).filter(|seconds| (1.0..MAX_START_SECONDS).contains(seconds));
+        let process = started.map(|seconds| Process { started_ms: (seconds * 1e3) as i64, scraped_ms, uptime_ms });
+        Ok(Scrape { process, series })
+    }
+}
+
+impl Series {
+    fn of(sample: &Sample<'_>, settings: &CounterSettings) -> Series {
+        let label = |name: &Option<String>| name.as_deref().map_or("", |name| sample.label(name));
+        let sourcetype = label(&settings.sourcetype_label);
+        // An `@` would let one team's name match another team's pattern, and a slave's name cannot contain the others.
+        let valid = |letter: char| if letter.is_control() || "/@*".contains(letter) { '_' } else { letter };
+        Series {
+            team: label(&settings.slave_label).trim().chars().take(MAX_NAME_CHARS).map(valid).collect(),
+            sourcetype: sourcetype[..sourcetype.floor_char_boundary(MAX_LABEL_BYTES)].to_owned(),
+            value: sample.value,
+        }
+    }
+}
+
+fn is_selected(sample: &Sample<'_>, settings: &CounterSettings) -> bool {
+    sample.name == settings.metric && settings.matching.iter().all(|(label, value)| sample.label(label) == value)
+}
+
+fn id(sample: &Sample<'_>) -> SeriesId {
+    // The separator is a byte that UTF-8 never uses.
+    let parts = sample.labels.iter().flat_map(|(name, value)| [name.as_bytes(), b"\xff", value.as_bytes(), b"\xff"]);
+    *sha256(&parts.collect::<Vec<_>>()).first_chunk().expect("a SHA-256 has 32 bytes")
+}

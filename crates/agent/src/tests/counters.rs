@@ -1,0 +1,197 @@
+//! Tests of counters: each increase is counted once, across resets, restarts and disk faults.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Instant;
+
+use proptest::prelude::*;
+
+use crate::config::AgentSettings;
+use crate::config::counter::CounterConfig;
+use crate::counter::scrape::Scrape;
+use crate::meter::counters::MAX_TEAMS;
+use crate::spool::frames;
+use crate::tests::fixture::Fixture;
+
+const COUNTER: &str = "[[counter]]\nurl = 'http://localhost:1/metrics'\nmetric = 'b'\n";
+
+fn decide(text: &str) -> Result<Vec<CounterConfig>, String> {
+    let settings: AgentSettings = toml::from_str(&format!("state_dir = 'd'\nhost = 'h'\n{text}")).expect("TOML");
+    settings.decide().map(|config| config.counters).map_err(|error| error.to_string())
+}
+
+fn counter() -> CounterConfig {
+    decide(&format!("{COUNTER}slave_label = 't'\nsourcetype_label = 'app'\nmatch = {{ sink = '' }}")).unwrap().remove(0)
+}
+
+/// Counts a response that was received at a time on the server's clock and at an uptime, both in seconds.
+fn scrape_at(fixture: &mut Fixture, text: &str, time: i64, uptime: i64) -> Option<&'static str> {
+    let (counter, now_ms) = (counter(), fixture.now_ms);
+    let scrape = Scrape::parse(text, &counter.settings, time * 1_000, Some(uptime * 1_000)).expect("valid");
+    fixture.meter().count_scrape(&counter, &scrape, Instant::now(), now_ms).expect("counted")
+}
+
+/// Returns the bytes that a response adds.
+fn added(fixture: &mut Fixture, text: &str) -> u64 {
+    let before = fixture.state().pending_bytes();
+    scrape_at(fixture, text, 0, 0);
+    fixture.state().pending_bytes() - before
+}
+
+fn by_slave(fixture: &mut Fixture) -> BTreeMap<String, u64> {
+    fixture.send_all();
+    let mut sums = BTreeMap::new();
+    for report in &fixture.cluster.accepted {
+        *sums.entry(report.slave.clone()).or_default() += report.rows.iter().map(|row| row.bytes).sum::<u64>();
+    }
+    sums
+}
+
+#[test]
+fn increases_are_counted_across_resets_and_agent_restarts() {
+    let mut fixture = Fixture::new();
+    for (text, bytes) in [
+        ("b{t=\"a\"} 1000\nb{t=\"nan\"} NaN\n", 0),
+        ("b{t=\"a\"} 1010.7\nb{t=\"nan\"} 500\nb{t=\"a\",sink=\"archive\"} 99\nbb 99\n", 10),
+        // The fractions add up, a new series counts in full, and a repeated one only once.
+        ("b{t=\"a\"} 1011.2\nb{t=\"nan\"} 501\nb{t=\"c\"} 2.05e+06\nb{t=\"c\"} 3e6\n", 2_050_002),
+        ("b{t=\"a\"} NaN\nb{t=\"nan\"} -1\nb{t=\"c\"} +Inf\nb{t=\"d\"} 1e300\n", 0),
+        ("b{t=\"a\"} 1012\nb{t=\"nan\"} 502\nb{t=\"c\"} 7\n", 9),
+        ("", 0),
+        ("b{t=\"a\"} 2000\n", 2_000),
+        ("b{app=\"\",t=\"a\"} 2000\n", 0),
+    ] {
+        assert_eq!(added(&mut fixture, text), bytes, "{text}");
+        fixture.restart();
+    }
+    let expected = [("a@h", 2_012), ("c@h", 2_050_007), ("nan@h", 2)].map(|(slave, bytes)| (slave.to_owned(), bytes));
+    assert_eq!(by_slave(&mut fixture), BTreeMap::from(expected));
+}
+
+#[test]
+fn the_start_time_distinguishes_restarts_from_clock_steps_and_other_processes() {
+    let mut fixture = Fixture::new();
+    for (case, started, time, uptime, value, bytes) in [
+        ("baseline", 1_000, 1_100, 100, 50, 0),
+        ("the start time jitters", 1_001, 1_105, 105, 60, 10),
+        ("the clock is set forward", 4_601, 4_710, 110, 70, 10),
+        ("the clock is set back", 1_001, 1_115, 115, 80, 10),
+        ("a restart", 1_117, 1_120, 120, 90, 90),
+        ("an older process", 500, 1_125, 125, 9_000, 0),
+        ("the newer process again", 1_117, 1_130, 130, 95, 0),
+        ("it continues", 1_117, 1_135, 135, 97, 2),
+        ("a reboot", 1_200, 1_210, 12, 100, 100),
+    ] {
+        let before = fixture.state().pending_bytes();
+        let text = format!("b{{t=\"a\"}} {value}\nshipper_process_start_time_seconds {started}\n");
+        let problem = scrape_at(&mut fixture, &text, time, uptime);
+        assert_eq!(fixture.state().pending_bytes() - before, bytes, "{case}");
+        assert_eq!(problem.is_some_and(|why| why.contains("load balancer")), case.contains("process"), "{case}");
+        fixture.restart();
+    }
+}
+
+#[test]
+fn an_overtaken_scrape_is_not_mistaken_for_a_reset() {
+    let (mut fixture, counter, began) = (Fixture::new(), counter(), Instant::now());
+    let late = Scrape::parse("b 90\n", &counter.settings, 0, None).unwrap();
+    std::thread::sleep(std::time::Duration::from_millis(1));
+    added(&mut fixture, "b 100\n");
+    fixture.meter().count_scrape(&counter, &late, began, 0).unwrap();
+    assert_eq!((fixture.state().pending_bytes(), added(&mut fixture, "b 101\n")), (0, 1));
+}
+
+#[test]
+fn teams_become_valid_slave_names_up_to_a_limit() {
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "");
+    let mut text = format!("b{{t=\" web@x/*\\n1\",app=\"nginx\"}} 1\nb{{t=\"{}\"}} 2\nb 4\n", "é".repeat(200));
+    added(&mut fixture, &text);
+    text.extend((0..10 * MAX_TEAMS).map(|team| format!("b{{t=\"{team}\"}} 8\n")));
+    assert!(scrape_at(&mut fixture, &text, 0, 0).is_some_and(|why| why.contains("too many teams")));
+    let (own, slaves) = (fixture.state().slave.clone(), by_slave(&mut fixture));
+    let named = ["web_x___1@h", &format!("{}@h", "é".repeat(98)), &own, "(other)@h"].map(|slave| slaves[slave]);
+    assert_eq!((named, slaves.len()), ([1, 2, 4, 8 * (9 * MAX_TEAMS as u64 + 2)], MAX_TEAMS + 2));
+    let web = fixture.cluster.accepted.iter().find(|report| report.slave == "web_x___1@h").expect("a report");
+    assert_eq!((web.rows[0].sourcetype.as_deref(), web.rows[0].host.as_deref()), (Some("nginx"), Some("h")));
+}
+
+#[test]
+fn idle_teams_report_only_while_their_counter_can_be_scraped() {
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "b{t=\"a\"} 5\n");
+    for (is_down, heartbeat, reports) in [(false, false, 0), (false, true, 1), (true, true, 1)] {
+        if is_down {
+            fixture.meter().scrape_failed(&counter());
+        }
+        fixture.meter().seal_teams(1, heartbeat).unwrap();
+        fixture.send_all();
+        assert_eq!(fixture.cluster.accepted.len(), reports);
+    }
+}
+
+#[test]
+fn the_spool_needs_this_version_only_while_counters_are_configured() {
+    let newest_format = |fixture: &Fixture| {
+        let bytes = fs::read(fixture.state_dir().join("spool")).expect("a spool");
+        let next = |at: &usize| Some(at + frames::HEADER + frames::body(&bytes, *at)?.len());
+        std::iter::successors(Some(0), next).filter_map(|at| Some(frames::body(&bytes, at)?[0])).max()
+    };
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "b 1\n");
+    added(&mut fixture, "b 8\n");
+    fixture.meter().spool.rewrite().unwrap();
+    fixture.restart();
+    fixture.meter().configure_counters(&[counter()]).unwrap();
+    assert_eq!((added(&mut fixture, "b 9\n"), newest_format(&fixture)), (1, Some(4)));
+    fixture.meter().configure_counters(&[]).unwrap();
+    fixture.append("a.log", b"12");
+    assert_eq!((fixture.finish(), newest_format(&fixture)), (10, Some(2)));
+    assert_eq!(added(&mut fixture, "b 100\n"), 0, "a counter that returns starts with a baseline");
+}
+
+#[test]
+fn counters_that_cannot_work_are_rejected() {
+    for (text, why) in [
+        (format!("{COUNTER}{COUNTER}match = {{ a = '1' }}"), "would count twice"),
+        (COUNTER.replace("'b'", "'b{a=\"1\"}'"), "use `match`"),
+        (COUNTER.replace("http://", "http://me:secret@"), "must not contain credentials"),
+        (COUNTER.replace("http://", ""), "invalid url"),
+    ] {
+        assert!(decide(&text).is_err_and(|error| error.contains(why)), "{text}");
+    }
+    assert!(decide(&format!("{COUNTER}match = {{ a = '1' }}\n{COUNTER}match = {{ a = '2' }}")).is_ok());
+    let gauge = Scrape::parse("# TYPE b gauge\nb 1\n", &counter().settings, 0, None);
+    assert_eq!(gauge, Err("the metric is a gauge, not a counter".to_owned()));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// Each round adds bytes, may restart the shipper first, and may crash the agent in one of its disk operations.
+    #[test]
+    fn crashes_neither_lose_nor_repeat_an_increase(
+        rounds in prop::collection::vec((0..3_usize, 0..1_000_u64, prop::bool::weighted(0.2), 0..4_i64), 1..20),
+    ) {
+        let (mut fixture, counter) = (Fixture::new(), counter());
+        let (mut values, mut totals, mut started) = ([0; 3], BTreeMap::<String, u64>::new(), 1);
+        scrape_at(&mut fixture, "process_start_time_seconds 1\n", 5, 5);
+        for ((team, bytes, restarts, fault), time) in rounds.into_iter().zip((1..).map(|round| round * 10)) {
+            if restarts {
+                (values, started) = ([0; 3], time - 1);
+            }
+            values[team] += bytes;
+            *totals.entry(format!("{team}@h")).or_default() += bytes;
+            let mut text = format!("process_start_time_seconds {started}\n");
+            text.extend(values.iter().enumerate().map(|(team, value)| format!("b{{t=\"{team}\"}} {value}\n")));
+            let scrape = Scrape::parse(&text, &counter.settings, time * 1_000, Some(time * 1_000)).unwrap();
+            fixture.faults.fail_after(fault);
+            let now_ms = fixture.now_ms;
+            drop(fixture.meter().count_scrape(&counter, &scrape, Instant::now(), now_ms));
+            fixture.restart();
+            scrape_at(&mut fixture, &text, time, time);
+        }
+        totals.retain(|_, bytes| *bytes > 0);
+        prop_assert_eq!(by_slave(&mut fixture), totals);
+    }
+}
