@@ -53,7 +53,7 @@ impl Scrape {
                         return Err(format!("the metric has more than {MAX_SERIES} series: select fewer with `match`"));
                     }
                 }
-                Line::Sample(sample) if sample.name.ends_with(START_TIME) => {
+                Line::Sample(sample) if sample.name.ends_with(START_TIME) && sample.label("instance").is_empty() => {
                     starts.push((sample.name == START_TIME && sample.labels.is_empty(), sample.value));
                 }
                 Line::Sample(_) | Line::Type { .. } => {}
