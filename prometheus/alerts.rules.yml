@@ -13,6 +13,10 @@ groups:
         expr: max by (job, cluster, stack) (quartermaster_stack_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0)
       - record: quartermaster:pool_used:ratio
         expr: max by (job, cluster, stack, pool) (quartermaster_pool_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, stack, pool) (quartermaster_pool_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0)
+      # The pool alerts take their `owner` label from this. They use `topk` in case the nodes briefly disagree, and `or`
+      # to keep the pools that have no owner.
+      - record: quartermaster:pool_owner:info
+        expr: group by (job, cluster, stack, pool, owner) (quartermaster_pool_info{owner!=""} and on (job, cluster, instance) quartermaster:nodes:current)
       - record: quartermaster:seats_in_use:ratio
         expr: max by (job, cluster, product) (quartermaster_seats_in_use and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, product) (quartermaster_seats_limit and on (job, cluster, instance) quartermaster:nodes:current) > 0)
       - record: quartermaster:shards_in_use:ratio
@@ -82,21 +86,30 @@ groups:
           summary: Stack {{ $labels.stack }} is {{ $value | humanize1024 }}B over today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#stackoverquota'
       - alert: PoolOverQuota
-        expr: max by (job, cluster, stack, pool) (quartermaster_pool_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack, pool) (quartermaster_pool_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0
+        expr: >-
+          (max by (job, cluster, stack, pool) (quartermaster_pool_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack, pool) (quartermaster_pool_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0)
+          * on (job, cluster, stack, pool) group_left (owner)
+          (topk by (job, cluster, stack, pool) (1, quartermaster:pool_owner:info) or on (job, cluster, stack, pool) group by (job, cluster, stack, pool) (quartermaster_pool_used_bytes))
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: Pool {{ $labels.pool }} is {{ $value | humanize1024 }}B over today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#pooloverquota'
       - alert: PoolWarningsNearLimit
-        expr: (max by (job, cluster, stack, pool) (quartermaster_pool_warnings and on (job, cluster, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, stack, pool) (quartermaster_pool_warnings_limit and on (job, cluster, instance) quartermaster:nodes:current) - 1
+        expr: >-
+          ((max by (job, cluster, stack, pool) (quartermaster_pool_warnings and on (job, cluster, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, stack, pool) (quartermaster_pool_warnings_limit and on (job, cluster, instance) quartermaster:nodes:current) - 1)
+          * on (job, cluster, stack, pool) group_left (owner)
+          (topk by (job, cluster, stack, pool) (1, quartermaster:pool_owner:info) or on (job, cluster, stack, pool) group by (job, cluster, stack, pool) (quartermaster_pool_warnings))
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Pool {{ $labels.pool }} has {{ $value }} warnings; one more will cause a violation
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolwarningsnearlimit'
       - alert: PoolInViolation
-        expr: max by (job, cluster, stack, pool) (quartermaster_pool_violation and on (job, cluster, instance) quartermaster:nodes:current) == 1
+        expr: >-
+          (max by (job, cluster, stack, pool) (quartermaster_pool_violation and on (job, cluster, instance) quartermaster:nodes:current) == 1)
+          * on (job, cluster, stack, pool) group_left (owner)
+          (topk by (job, cluster, stack, pool) (1, quartermaster:pool_owner:info) or on (job, cluster, stack, pool) group by (job, cluster, stack, pool) (quartermaster_pool_violation))
         for: 1m
         labels: { severity: critical }
         annotations:

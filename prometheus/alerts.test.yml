@@ -209,6 +209,64 @@ tests:
             exp_annotations: { summary: Pool over is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
             exp_annotations: { summary: Pool rest is 3B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+  # In c1, n3 is partitioned and still exports an earlier owner, and the pool `rest` has none. The pool of the same name in
+  # c2 has another owner, and its n2 runs a version without owners.
+  - name: pool alerts name the owner
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n3"}', values: '0x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c2",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c2",instance="n2"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web",owner="web-team"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n2",stack="enterprise",pool="web",owner="web-team"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n3",stack="enterprise",pool="web",owner="former"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="rest"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c2",instance="n1",stack="enterprise",pool="web",owner="shop-team"}', values: '1x20' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web"}', values: '12x20' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web"}', values: '10x20' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n2",stack="enterprise",pool="web"}', values: '12x20' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n2",stack="enterprise",pool="web"}', values: '10x20' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="rest"}', values: '12x20' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="rest"}', values: '10x20' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c2",instance="n2",stack="enterprise",pool="web"}', values: '12x20' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c2",instance="n2",stack="enterprise",pool="web"}', values: '10x20' }
+      - { series: 'quartermaster_pool_warnings{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web"}', values: '4x20' }
+      - { series: 'quartermaster_pool_warnings_limit{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web"}', values: '5x20' }
+      - { series: 'quartermaster_pool_violation{job="quartermaster",cluster="c2",instance="n1",stack="enterprise",pool="web"}', values: '1x20' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PoolOverQuota
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: web, owner: web-team }
+            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
+            exp_annotations: { summary: Pool rest is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c2, stack: enterprise, pool: web, owner: shop-team }
+            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+      - eval_time: 10m
+        alertname: PoolWarningsNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: web, owner: web-team }
+            exp_annotations: { summary: "Pool web has 4 warnings; one more will cause a violation", runbook_url: docs/monitoring.md#poolwarningsnearlimit }
+      - eval_time: 10m
+        alertname: PoolInViolation
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c2, stack: enterprise, pool: web, owner: shop-team }
+            exp_annotations: { summary: Pool web is in violation, runbook_url: docs/monitoring.md#poolinviolation }
+  - name: nodes that disagree about the owner cause one alert
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web",owner="new"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n2",stack="enterprise",pool="web",owner="former"}', values: '1x20' }
+      - { series: 'quartermaster_pool_violation{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PoolInViolation",owner!=""})
+        eval_time: 10m
+        exp_samples: [{ labels: '{}', value: 1 }]
   # A limit of 0 is never enforced, and with a limit of 1 there is no warning before the violation.
   - name: warnings and violations
     interval: 1m

@@ -180,7 +180,7 @@ fn a_file_that_cannot_work_as_intended_is_pointed_out() {
     expect(&apply(&cluster, "settings.backup_every = '6h'", &[]), 0, "backup_folder");
     expect(&run(&cluster, &["settings", "set", "--backup-every", "1h"]), 0, "backup_folder");
     expect(&apply(&cluster, "[pools.web]\nquota\u{a0}= '1GB'", &[]), 2, "no-break space");
-    let output = apply(&cluster, "[pools.web]\nquota = '1GB'\nslaves = ['web-*', 'db-1, db-2']", &["--dry-run"]);
-    expect(&output, 0, "`web-*` looks like a pattern");
+    let output = apply(&cluster, "[pools.web]\nquota = '1GB'\nslaves = ['*-web', 'db-1, db-2']", &["--dry-run"]);
+    expect(&output, 0, "`*-web` contains a wildcard");
     expect(&output, 0, "`db-1, db-2` looks like a list");
 }

@@ -36,6 +36,7 @@ mod outages;
 mod output;
 mod overview;
 mod past;
+mod pools;
 mod prepared;
 mod proofs;
 mod proxy;

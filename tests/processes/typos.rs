@@ -86,11 +86,13 @@ fn names_that_look_like_patterns_or_lists_get_a_warning() {
     let cluster = cluster();
     let pattern = "`web-*` looks like a pattern";
     for (line, expected) in [
-        ("pool create web --quota 1GB --slave web-*", &[pattern][..]),
+        ("pool create web --quota 1GB --slave web-*", &[][..]),
+        ("pool edit web --slave web-?", &["`web-?` contains a wildcard"]),
         ("pool edit web --slave db-1\\,db-2", &["`db-1,db-2` looks like a list"]),
         ("pool edit web --slave db-1,db-2", &[]),
         ("pool edit auto_generated_pool_enterprise --slave *", &[]),
-        ("user create a --no-password --slave *", &["`*` looks like a pattern"]),
+        ("user create a --no-password --slave web-*", &[]),
+        ("user edit a --slave *-web-*", &["`*-web-*` contains a wildcard"]),
         ("user edit a --source web-*", &[pattern]),
         // An agent's account is created before its slave or source first reports.
         ("user create b --no-password --slave web-9 --source new", &[]),

@@ -27,7 +27,7 @@ pub(super) struct Slaves {
 impl Slaves {
     /// Requests the slaves that `names` may refer to.
     pub(super) async fn read(client: &Client, names: &[String]) -> Result<Slaves, Failure> {
-        let names: Vec<&String> = names.iter().filter(|name| *name != "*" && !is_uuid(name)).collect();
+        let names: Vec<&String> = names.iter().filter(|name| !name.ends_with('*') && !is_uuid(name)).collect();
         let found = match names.len() {
             0 => Vec::new(),
             1..=MAX_NAMES_IN_URL => {
@@ -54,7 +54,7 @@ impl Slaves {
             // Version 0.1 allowed whitespace around a slave's ID.
             Some(id) if is_uuid(name) => Ok(id.clone()),
             Some(_) => Ok(name.to_owned()),
-            None if name == "*" => Ok(name.to_owned()),
+            None if name.ends_with('*') => Ok(name.to_owned()),
             None => only("slave", name, self.labels.get(name).cloned().unwrap_or_default()),
         }
     }

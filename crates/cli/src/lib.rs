@@ -57,6 +57,7 @@ mod tips;
 mod token;
 mod toml_file;
 mod usage;
+mod usage_headroom;
 mod usage_history;
 mod user;
 mod user_group;

@@ -21,6 +21,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster pool list
   quartermaster pool create web --stack enterprise --quota 500GB --slave web-1,web-2
+  quartermaster pool create shop --quota 40GB --slave 'shop-*' --owner shop-team
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
   quartermaster pool edit web --quota 400GB --replay 30d
@@ -55,12 +56,15 @@ pub(super) enum PoolCommand {
         /// Daily quota, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: QuotaWord,
-        /// Slave GUID or label, or * for all slaves that are not assigned to a pool (repeatable)
+        /// Slave GUID or label, a pattern such as web-*, or * for all other slaves (repeatable)
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
         /// Description of the pool
         #[arg(long)]
         description: Option<String>,
+        /// User group whose members can see the pool and its slaves
+        #[arg(long, value_name = "GROUP")]
+        owner: Option<String>,
         #[command(flatten)]
         replay: Replay,
     },
@@ -71,7 +75,7 @@ pub(super) enum PoolCommand {
         /// Daily quota, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: Option<QuotaWord>,
-        /// Slave GUID or label, or *; replaces the current list of slaves (repeatable)
+        /// Slave GUID or label, a pattern such as web-*, or *; replaces the current list of slaves (repeatable)
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
         /// Add the slaves instead of replacing the current ones
@@ -83,6 +87,12 @@ pub(super) enum PoolCommand {
         /// Description of the pool
         #[arg(long)]
         description: Option<String>,
+        /// User group whose members can see the pool and its slaves
+        #[arg(long, value_name = "GROUP", conflicts_with = "no_owner")]
+        owner: Option<String>,
+        /// Remove the owner
+        #[arg(long)]
+        no_owner: bool,
         #[command(flatten)]
         replay: Replay,
     },
@@ -99,7 +109,7 @@ pub(super) enum PoolCommand {
     },
 }
 
-const COLUMNS: [Field; 7] = [
+const COLUMNS: [Field; 9] = [
     ("NAME", pointer!(Pool.name), Kind::Plain),
     ("STACK", pointer!(Pool.stack), Kind::Plain),
     ("QUOTA", pointer!(Pool.quota_bytes), Kind::Quota),
@@ -107,9 +117,15 @@ const COLUMNS: [Field; 7] = [
     ("WARNINGS", pointer!(Pool.warning_count), Kind::Plain),
     ("IN VIOLATION", pointer!(Pool.in_violation), Kind::Plain),
     ("SLAVES", pointer!(Pool.slaves), Kind::InlineVec),
+    ("STATE", pointer!(Pool.state), Kind::Plain),
+    ("OWNER", pointer!(Pool.owner), Kind::Plain),
 ];
 
-pub(super) const FIELDS: [Field; 12] = [
+/// The columns of table output, most useful first, because a narrow terminal drops the last ones.
+const TABLE_COLUMNS: [Field; 9] =
+    [COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], COLUMNS[7], COLUMNS[4], COLUMNS[5], COLUMNS[6], COLUMNS[8]];
+
+pub(super) const FIELDS: [Field; 14] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
@@ -122,6 +138,8 @@ pub(super) const FIELDS: [Field; 12] = [
     ("Slaves with usage", pointer!(Pool.slaves_used_bytes), Kind::Count),
     ("Read-only", pointer!(Pool.fixed), Kind::Plain),
     ("Created", pointer!(Pool.created), Kind::Time),
+    ("Owner", pointer!(Pool.owner), Kind::Plain),
+    ("State", pointer!(Pool.state), Kind::Plain),
 ];
 
 impl PoolCommand {
@@ -131,20 +149,20 @@ impl PoolCommand {
             PoolCommand::List { stack, search } => {
                 warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
-                context
-                    .out
-                    .if_empty("no pools found")
-                    .list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
+                let pools = search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?;
+                let columns = if context.out.is_table() { &TABLE_COLUMNS } else { &COLUMNS };
+                context.out.if_empty("no pools found").list(&pools, columns)
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
-            PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
+            PoolCommand::Create { name, stack, quota, slaves, description, owner, replay } => {
                 let description = description.unwrap_or_default();
                 let slaves = members(&client, slaves).await?;
-                let request = Request::create_pool(&NewPool { name, stack, quota, slaves, description });
+                let request = Request::create_pool(&NewPool { name, stack, quota, slaves, description, owner });
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, replay } => {
-                let mut changes = PoolChanges { quota, slaves: None, append_slaves: append, description };
+            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, owner, no_owner, replay } => {
+                let owner = (no_owner || owner.is_some()).then_some(owner);
+                let mut changes = PoolChanges { quota, slaves: None, append_slaves: append, description, owner };
                 if no_slaves || !slaves.is_empty() {
                     changes.slaves = Some(members(&client, slaves).await?);
                 }
@@ -165,7 +183,7 @@ impl PoolCommand {
 /// Resolves the values of `--slave` to GUIDs.
 async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Failure> {
     let slaves = labels::slaves(client, list::all(names)).await?;
-    warnings::literal_names("slave", slaves.iter().filter(|slave| *slave != "*"));
+    warnings::slave_names(client, &slaves).await;
     Ok(slaves)
 }
 
@@ -173,15 +191,16 @@ async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Fail
 async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
     let pool = Response::<Pool>::to(Request::get(["pools", name]), client).await?;
     context.out.one(&pool.json, &FIELDS)?;
+    warnings::stored_literals(&pool.literal_slaves);
     if !context.out.is_table() {
         return Ok(());
     }
     let mut labels = pool.slave_labels.clone();
-    if pool.slaves.iter().any(|slave| slave == "*") {
+    if pool.slaves.iter().any(|slave| slave.ends_with('*')) {
         let members = client.send(Request::get(["slaves"]).query("pool", name).query("all", true)).await?;
         labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
     }
-    let named = pool.slaves.iter().filter(|slave| *slave != "*").map(|slave| (slave, &0));
+    let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave, &0));
     let used: BTreeMap<&String, &u64> = named.chain(pool.slaves_used_bytes.iter().flatten()).collect();
     let mut used: Vec<_> = used.into_iter().collect();
     used.sort_by_key(|(_, bytes)| Reverse(**bytes));

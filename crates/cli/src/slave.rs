@@ -20,6 +20,7 @@ Examples:
   quartermaster slave show web-1
   quartermaster slave edit web-1 --label frontend-1
   quartermaster slave move web-1 web-2 --to web
+  quartermaster slave move 'shop-*' --to shop
   quartermaster slave forget --silent-for 30d";
 
 #[derive(Debug, Subcommand)]
@@ -56,7 +57,7 @@ pub(super) enum SlaveCommand {
     /// Move slaves from their current pools to another
     #[command(visible_alias = "mv")]
     Move {
-        /// Slave GUIDs or labels
+        /// Slave GUIDs or labels, or patterns such as web-*; a pattern does not move slaves that a pool lists by name
         #[arg(required = true, value_name = "SLAVE", value_parser = list::names)]
         slaves: Vec<Names>,
         /// Destination pool

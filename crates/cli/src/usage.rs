@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind, Output};
+use super::usage_headroom::HeadroomArgs;
 use super::usage_history::{Changes, History};
 use super::{Context, Failure, Response, files, report_file};
 use crate::warnings::{self, Object};
@@ -19,6 +20,8 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster usage report --slave web-1 --sequence 17 --bytes 120MB --sourcetype syslog
   quartermaster usage report --file reports.ndjson
+  quartermaster usage headroom
+  quartermaster usage headroom web@host1 shop@host1
   quartermaster usage history --from 2026-11-01 --to 2026-11-22 --by sourcetype
   quartermaster usage history --top --pool web
   quartermaster usage history --top --pool web --by sourcetype
@@ -35,6 +38,8 @@ const MAX_ROWS_AT_ONCE: usize = 20_000;
 pub(super) enum UsageCommand {
     /// Report usage; a report that is sent again with the same sequence number or ID counts only once
     Report(Box<ReportArgs>),
+    /// Show how much quota is left in the pools that you report to; needs only the `report_usage` permission
+    Headroom(HeadroomArgs),
     /// Show usage by license day, or the largest consumers with --top
     History(History),
     /// Show hourly usage for the last 48 hours
@@ -98,6 +103,7 @@ impl UsageCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             UsageCommand::Report(report) => report.send(context).await,
+            UsageCommand::Headroom(headroom) => headroom.run(context).await,
             UsageCommand::History(history) => history.run(context).await,
             UsageCommand::Hours => {
                 let hours =

@@ -4,7 +4,7 @@ use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use quartermaster_api::fields::{name, pointer};
 use quartermaster_client::types::{Date, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow};
-use quartermaster_client::{Client, Request};
+use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
 use serde_json::{Value, json};
 
@@ -80,12 +80,20 @@ const TOP: [Field; 8] = [
 impl Grouping {
     async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
         // An older node would ignore the pool and return the usage of all pools.
-        if self.pool.is_some() && !client.cluster().await?.rules.counts_usage_by_pool() {
+        if self.pool.is_some() && !counts_usage_by_pool(client).await? {
             return Err(Failure::refused("--pool requires a cluster upgraded to rules version 7")
                 .hint("see quartermaster cluster upgrade"));
         }
         let by = self.by.to_possible_value();
         Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
+    }
+}
+
+/// A caller who may not view the cluster can read usage only as the owner of a pool, which needs newer rules anyway.
+async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
+    match client.cluster().await {
+        Err(ClientError::Refused { status: 403, .. }) => Ok(true),
+        cluster => Ok(cluster?.rules.counts_usage_by_pool()),
     }
 }
 
@@ -95,7 +103,9 @@ impl History {
         if let Some(limit) = self.top {
             let request = self.grouping.request(&client, "top").await?.maybe("day", self.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
-            out.say(&format!("{}: {} total", top.day, format_cell(top.bytes, Kind::Bytes)));
+            let over = top.quota_bytes.filter(|_| top.over == Some(true));
+            let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::Bytes)));
+            out.say(&format!("{}: {} total{}", top.day, format_cell(top.bytes, Kind::Bytes), over.unwrap_or_default()));
             say_if_not_kept(top.day, Some(top.kept_from));
             let rows = top.rows(pointer!(UsageTop.rows));
             return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
@@ -173,6 +183,11 @@ fn day_rows(days: &[UsageDay]) -> Vec<Value> {
             let mut row = json!(row);
             row[name!(UsageDay.day)] = json!(day.day);
             row[name!(UsageDay.closed)] = json!(day.closed);
+            // Within a pool, only the day has a quota.
+            if day.quota_bytes.is_some() {
+                row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
+                row[name!(UsageRow.over)] = json!(day.over);
+            }
             row
         })
     });
@@ -184,7 +199,9 @@ fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
         let (total, closed) = (format_cell(day.bytes, Kind::Bytes), format_cell(day.closed, Kind::Plain));
-        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), String::new(), closed]);
+        let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::Bytes)).unwrap_or_default();
+        let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
+        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);
         rows.extend(day.rows.iter().map(|row| {
             vec![
                 day.day.to_string(),

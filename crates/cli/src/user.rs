@@ -51,7 +51,7 @@ pub(super) enum UserCommand {
         /// Role to assign (repeatable)
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// Only allow usage reports for this slave (GUID or label)
+        /// Only allow usage reports for this slave (GUID or label), or for a pattern such as web-*
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
         /// Only allow reports about this source; the user can then report usage only if --slave is also set
@@ -77,7 +77,7 @@ pub(super) enum UserCommand {
         /// Re-enable the user
         #[arg(long)]
         enable: bool,
-        /// Only allow usage reports for this slave (GUID or label)
+        /// Only allow usage reports for this slave (GUID or label), or for a pattern such as web-*
         #[arg(long, value_name = "GUID", conflicts_with = "any_slave")]
         slave: Option<String>,
         /// Allow usage reports for any slave
@@ -131,7 +131,7 @@ const COLUMNS: [Field; 7] = [
     ("SOURCE", pointer!(User.source), Kind::Plain),
 ];
 
-const WHOAMI: [Field; 8] = [
+const WHOAMI: [Field; 9] = [
     ("Name", pointer!(Identity.username), Kind::Plain),
     ("Signed in with", pointer!(Identity.credential), Kind::Plain),
     ("Roles", pointer!(Identity.roles), Kind::Plain),
@@ -140,6 +140,7 @@ const WHOAMI: [Field; 8] = [
     ("Slave", pointer!(Identity.slave), Kind::Plain),
     ("Notices", pointer!(Identity.notices), Kind::Plain),
     ("Source", pointer!(Identity.source), Kind::Plain),
+    ("Owned pools", pointer!(Identity.pools), Kind::Plain),
 ];
 
 impl UserCommand {
@@ -156,7 +157,7 @@ impl UserCommand {
             UserCommand::Show { name } => show(out, &Response::to(Request::get(["users", &name]), &client).await?),
             UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
-                warnings::literal_names("slave", &slave);
+                warnings::slave_names(&client, slave.as_slice()).await;
                 warnings::literal_names("source", &source);
                 let password = first_password(new_password_file.as_deref(), no_password)?;
                 let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
@@ -164,7 +165,7 @@ impl UserCommand {
             }
             UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
                 let slave = slave_id(&client, slave).await?;
-                warnings::literal_names("slave", &slave);
+                warnings::slave_names(&client, slave.as_slice()).await;
                 warnings::literal_names("source", &source);
                 let changes = UserChanges {
                     roles: (!roles.is_empty()).then(|| list::all(roles)),
@@ -209,6 +210,7 @@ impl UserCommand {
 }
 
 fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
+    warnings::stored_literals(user.slave.iter().filter(|_| user.literal_slave));
     if out.is_csv() {
         return out.one(&user.json, &COLUMNS);
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quartermaster_client::types::Attention;
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::{duration, text};
 
 use crate::print;
@@ -39,6 +40,30 @@ pub(crate) fn empty_file(path: Option<&Path>) {
 /// Warns about names that look like patterns or lists. `what` is the kind of object that they name.
 pub(crate) fn literal_names<'a>(what: &str, names: impl IntoIterator<Item = &'a String>) {
     names.into_iter().filter_map(|name| text::literal_name_warning(what, name)).for_each(|warning| warn(&warning));
+}
+
+/// Warns about slave names that look like lists or unsupported patterns, and about patterns that the cluster does not
+/// support yet. A caller who may not view the cluster gets no warning about the latter.
+pub(crate) async fn slave_names(client: &Client, names: &[String]) {
+    names.iter().filter_map(|name| text::slave_name_warning(name)).for_each(|warning| warn(&warning));
+    if let Some(pattern) = names.iter().find(|name| *name != "*" && name.ends_with('*'))
+        && client.cluster().await.is_ok_and(|cluster| !cluster.rules.has_slave_patterns())
+    {
+        warn(&format!(
+            "`{pattern}` matches only a slave with exactly that name; run `quartermaster cluster upgrade`, then enter \
+             it again to make it a pattern"
+        ));
+    }
+}
+
+/// Warns about stored slave names that end in `*` but are not patterns.
+pub(crate) fn stored_literals<'a>(names: impl IntoIterator<Item = &'a String>) {
+    for name in names {
+        warn(&format!(
+            "`{name}` matches only a slave with exactly that name, because it was entered before the cluster supported \
+             patterns; enter it again after the upgrade"
+        ));
+    }
 }
 
 /// Warns if a filter was given that is not one of the `known` values, and therefore matches nothing.

@@ -134,6 +134,7 @@ names! {
     SOURCE_EXPIRY = "quartermaster_source_license_expiry_timestamp_seconds";
     STACK_QUOTA = "quartermaster_stack_quota_bytes";
     STACK_USED = "quartermaster_stack_used_bytes";
+    POOL_INFO = "quartermaster_pool_info";
     POOL_QUOTA = "quartermaster_pool_quota_bytes";
     POOL_USED = "quartermaster_pool_used_bytes";
     POOL_WARNINGS = "quartermaster_pool_warnings";
@@ -241,6 +242,11 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(STACK_QUOTA, "Total daily quota of a stack's licenses.", &["stack"]),
     scraped(STACK_USED, "Bytes used in a stack on the current license day.", &["stack"]),
+    scraped(
+        POOL_INFO,
+        "Always 1. The label `owner` is the user group that owns a pool, or empty.",
+        &["stack", "pool", "owner"],
+    ),
     scraped(POOL_QUOTA, "Daily quota of a pool; for MAX, the stack's unallocated quota.", &["stack", "pool"]),
     scraped(POOL_USED, "Bytes used in a pool on the current license day.", &["stack", "pool"]),
     scraped(POOL_WARNINGS, "Days within the warning window on which a pool exceeded its quota.", &["stack", "pool"]),

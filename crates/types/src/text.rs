@@ -159,8 +159,19 @@ pub fn is_blank_toml(text: &str) -> bool {
     text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'))
 }
 
+/// Like [`literal_name_warning`], for a slave. A single `*` at the end of its name does make it a pattern.
+#[must_use]
+pub fn slave_name_warning(name: &str) -> Option<String> {
+    let prefix = name.strip_suffix('*').unwrap_or(name);
+    if prefix.contains(['*', '?', '[']) {
+        Some(format!("`{name}` contains a wildcard that is matched literally; only a final `*` has a special meaning"))
+    } else {
+        literal_name_warning("slave", prefix)
+    }
+}
+
 /// Returns a warning if `name` looks like a pattern or a list. Such a name is valid, but it is matched literally.
-/// `what` is the kind of object, such as `slave`. Callers for which `*` has a meaning must skip it.
+/// `what` is the kind of object, such as `source`.
 #[must_use]
 pub fn literal_name_warning(what: &str, name: &str) -> Option<String> {
     if name.contains(['*', '?', '[']) {

@@ -9,7 +9,7 @@ use quartermaster::domain::record::Outcome;
 use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
 
-use super::fixture::{BEGIN, Cluster, stamp};
+use super::fixture::{BEGIN, Cluster, PASSWORD, stamp};
 
 pub(super) const HOUR: u64 = 3_600_000;
 pub(super) const DAY: u64 = 24 * HOUR;
@@ -60,8 +60,12 @@ impl Estate {
 
     /// The answer to `METHOD PATH`, which must have this status.
     pub(super) async fn ask(&self, status: u16, request: &str, body: Value) -> Value {
+        self.ask_as("admin", status, request, body).await
+    }
+
+    pub(super) async fn ask_as(&self, user: &str, status: u16, request: &str, body: Value) -> Value {
         let (method, path) = request.split_once(' ').expect("a method and a path");
-        let (found, text) = self.cluster.ask_as("admin", method, &format!("/api/v1/{path}"), &body.to_string()).await;
+        let (found, text) = self.cluster.ask_as(user, method, &format!("/api/v1/{path}"), &body.to_string()).await;
         assert_eq!(found, status, "{request}: {text}");
         serde_json::from_str(&text).unwrap_or_default()
     }
@@ -77,6 +81,12 @@ impl Estate {
     pub(super) async fn pool(&self, name: &str, quota: u64, slave: &str) {
         self.ask(201, "POST pools", json!({"name": name, "stack": "enterprise", "quota": quota, "slaves": [slave]}))
             .await;
+    }
+
+    /// Creates a user who may report for this slave or pattern.
+    pub(super) async fn reporter(&self, name: &str, slave: Option<&str>) {
+        let user = json!({"name": name, "password": PASSWORD, "roles": ["reporter"], "slave": slave});
+        self.ask(201, "POST users", user).await;
     }
 
     pub(super) async fn report(&self, slave: &str, bytes: u64) {

@@ -164,6 +164,7 @@ fn the_list_of_routes_is_that_of_the_route_table() {
             // These handlers accept either right, which the table cannot express.
             Needs::Authenticated if route.method == "GET" && is_about_seats => "view or take_seats",
             Needs::Authenticated | Needs::Job => "login",
+            Needs::Right(_) if route.is_for_owners => "view or [owner](security.md#pool-owners)",
             Needs::Right(right) => right.name(),
         };
         list +=

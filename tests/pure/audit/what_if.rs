@@ -114,3 +114,18 @@ fn without_bytes_by_slave_a_day_stays_in_its_pool() {
     let rest = replayed.meters[&Meter::Pool("auto_generated_pool_enterprise".into())][0];
     assert_eq!((replayed.days_without_slaves, rest.used.used_bytes, rest.used.quota_bytes), (1, 80, 70));
 }
+
+#[test]
+fn without_bytes_by_slave_a_day_follows_its_pool_when_that_is_created_again() {
+    let mut world = World::licensed(100);
+    world.upgrade();
+    world.must(web(10));
+    world.uses("S1", 20, 0);
+    world.days_pass(1);
+    world.must(Command::DeletePool { pool: "web".into() });
+    let before = world.ledger.state.clone();
+    world.must(web(15));
+    let replayed = replay(&before, &world.ledger.state, &SlaveDays::default(), world.everything().from);
+    let day = replayed.meters[&Meter::Pool("web".into())][0];
+    assert_eq!((day.used.used_bytes, day.used.quota_bytes, day.was_over), (20, 15, true));
+}

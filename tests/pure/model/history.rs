@@ -6,6 +6,8 @@ use super::true_up::STACKS;
 use crate::api::fixture::BEGIN;
 
 pub(super) const SLAVES: [&str; 3] = ["S1", "S2", "S3"];
+/// What a pool may list. `S1` matches by name, by the longest pattern and by a shorter one.
+const MEMBERS: [&str; 5] = ["S1", "S2", "S*", "S1*", "S3*"];
 /// East and west, 25 hours apart, off the full hour, and with daylight saving that skips or repeats midnight.
 pub(super) const ZONES: [&str; 9] = [
     "UTC",
@@ -56,7 +58,7 @@ pub(super) async fn play(seed: u64, rules: u32, zones: &[&str]) -> Pair {
                 40..48 => report_late(&mut pair, dice),
                 48..76 => use_seats(&mut pair, dice),
                 76..94 => change_licenses(&mut pair, dice),
-                94..99 => change_pools(&mut pair, dice),
+                94..99 => change_pools(&mut pair, dice, if rules >= 8 { &MEMBERS } else { &SLAVES[..2] }),
                 _ => pair.set_zone(dice.pick(zones)),
             }
         }
@@ -140,13 +142,13 @@ fn change_licenses(pair: &mut Pair, dice: &mut Dice) {
     }
 }
 
-fn change_pools(pair: &mut Pair, dice: &mut Dice) {
+fn change_pools(pair: &mut Pair, dice: &mut Dice, members: &[&'static str]) {
     let is_bold = dice.one_in(10);
     let pools = pair.model.existing().filter(|(_, pool)| is_bold || pool.own.is_some());
     let pools: Vec<usize> = pools.map(|(index, _)| index).collect();
     if !pools.is_empty() && dice.one_in(2) {
         pair.delete_pool(dice.pick(&pools));
     } else {
-        pair.put_pool(dice.pick(&STACKS), dice.pick(&SLAVES[..2]), 10 * (1 + dice.below(8)));
+        pair.put_pool(dice.pick(&STACKS), dice.pick(members), 10 * (1 + dice.below(8)));
     }
 }

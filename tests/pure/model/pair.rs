@@ -132,7 +132,7 @@ impl Pair {
         self.model.remove(license);
     }
 
-    /// Creates or changes the pool of one slave, if the product finds room for it.
+    /// Creates or changes the pool of one slave or pattern, if the product finds room for it.
     pub(super) fn put_pool(&mut self, stack: &'static str, slave: &'static str, size: u64) {
         let (name, quota, own) = (format!("{stack}-{slave}"), Quota::Bytes(size), Some((size, slave)));
         let (pool, known) = (name.as_str().into(), self.model.existing().find(|(_, pool)| pool.name == name));

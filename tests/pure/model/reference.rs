@@ -1,6 +1,7 @@
 //! A minimal model of the manual's rules for licenses, days, pools, reports and seats. It shares no code with the
 //! product. Times are Unix milliseconds, and there is only one seat type.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use jiff::civil::Date;
@@ -74,7 +75,7 @@ pub(crate) fn sum(licenses: &[&License], at: u64) -> u64 {
 pub(crate) struct Pool {
     pub name: String,
     pub stack: &'static str,
-    /// Its size and its slave; `None` for the automatic pool, which has the rest of both.
+    /// Its size and its slave or pattern; `None` for the automatic pool, which has the rest of both.
     pub own: Option<(u64, &'static str)>,
     pub deleted: bool,
 }
@@ -234,10 +235,17 @@ impl Model {
         over.map(|day| self.days[day].date).collect()
     }
 
-    /// The pool that names a slave, or else an automatic one; of several, that of the first stack.
+    /// The pool that names a slave, else the one with the longest matching pattern, else an automatic one; of several,
+    /// that of the first stack.
     pub(crate) fn pool_of(&self, slave: &str) -> Option<usize> {
-        let fitting = self.existing().filter(|(_, pool)| pool.own.is_none_or(|(_, named)| named == slave));
-        fitting.min_by_key(|(_, pool)| (pool.own.is_none(), pool.stack)).map(|(index, _)| index)
+        let closeness = |member: &str| match member.strip_suffix('*') {
+            Some(prefix) => slave.starts_with(prefix).then_some(prefix.len()),
+            None => (member == slave).then_some(usize::MAX),
+        };
+        let fitting = self.existing().filter_map(|(index, pool)| {
+            Some((Reverse(closeness(pool.own.map_or("*", |(_, member)| member))?), pool.stack, index))
+        });
+        fitting.min().map(|(.., index)| index)
     }
 
     pub(crate) fn add(&mut self, license: License) {

@@ -88,6 +88,7 @@ impl Pair {
         self.messages("messages", "").await;
         self.usage_history("history", "").await;
         self.seat_history().await;
+        self.headroom().await;
         self.replay().await;
         self.metrics().await;
         self.dialects().await;
@@ -126,6 +127,18 @@ impl Pair {
             let found = self.get(&format!("{path}?{query}")).await;
             self.check(view, path, lines(found.get("items").unwrap_or(&json!([found])), fields), expected);
         }
+    }
+
+    async fn headroom(&mut self) {
+        let found = self.ask("POST", "/api/v1/headroom", &json!({"slaves": SLAVES}).to_string()).await;
+        let found = SLAVES.map(|slave| {
+            let Some(pool) = found["slaves"][slave].as_str() else { return slave.to_owned() };
+            format!("{slave} {pool} {} {}", found["pools"][pool]["used_bytes"], found["pools"][pool]["quota_bytes"])
+        });
+        let model = &self.model;
+        let line = |slave| model.pool_of(slave).map(|pool| format!("{slave} {}", pool_line(model, pool)));
+        let expected = SLAVES.map(|slave| line(slave).unwrap_or_else(|| slave.to_owned()));
+        self.check("status", "headroom", found.into(), expected.into());
     }
 
     async fn messages(&mut self, view: &'static str, query: &str) {
@@ -197,7 +210,9 @@ impl Pair {
         let quota = model.share(today, index) / 2;
         let expected = (today.saturating_sub(30)..=today).filter_map(|day| {
             let used = model.days[day].used(|slave, _| model.pool_of(slave) == Some(index));
-            let (date, was_over, over) = (model.days[day].date, model.is_over(day, index), used > quota);
+            // Earlier pools of the same name count, too.
+            let was_over = model.pools.iter().zip(0..).any(|(it, at)| it.name == pool.name && model.is_over(day, at));
+            let (date, over) = (model.days[day].date, used > quota);
             (was_over || over).then(|| format!("{} {date} {used} {quota} {was_over} {over}", pool.name))
         });
         let target = format!("/api/v1/dry-run/pools/{}?replay=30d", pool.name);
@@ -207,7 +222,7 @@ impl Pair {
         }
         let replayed: Value = serde_json::from_str(&text).expect("JSON");
         let mut found = lines(&replayed["replay"]["days"], "name day used_bytes quota_bytes was_over over");
-        found.retain(|line| line.starts_with(&pool.name));
+        found.retain(|line| line.split(' ').next() == Some(&pool.name));
         self.check("replay", "half a pool", found, expected.collect());
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::metrics::counter;
 use hyper::header::HeaderName;
 use hyper::{Method, StatusCode};
-use quartermaster_core::domain::fair_use;
+use quartermaster_core::domain::{fair_use, pool_owner};
 use quartermaster_replica::metrics;
 use quartermaster_replica::{Consistency, View};
 use tokio::sync::OwnedSemaphorePermit;
@@ -63,7 +63,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
             let is_long = is_slow || route.is_long;
             let is_quick = !is_slow && route.is_quick;
             let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
-            let write = head.method != Method::GET && head.method != Method::HEAD;
+            let write = !is_read(&head, route);
             let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
             // The future is large. Boxing it avoids copying it into each of the enclosing futures.
             let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, path_params), body));
@@ -163,9 +163,7 @@ async fn authenticate_and_handle<D: Dialect>(
     let known = match route.needs {
         Needs::Public => Ok(None),
         Needs::Authenticated | Needs::Right(_) | Needs::Job => match D::credentials(&head) {
-            Ok(credentials) => {
-                caller(&cx, &head, &credentials, route.needs).await.map(|known| Some((known, credentials)))
-            }
+            Ok(credentials) => caller(&cx, &head, &credentials, route).await.map(|known| Some((known, credentials))),
             Err(error) => Err(error.into()),
         },
     };
@@ -174,8 +172,7 @@ async fn authenticate_and_handle<D: Dialect>(
             // Refusals are journaled too, so requests from an account that has exceeded its journal limit must be
             // rejected before they are proposed.
             if let Some(((caller, view), _)) = &known
-                && head.method != Method::GET
-                && head.method != Method::HEAD
+                && !is_read(&head, route)
                 && let Err(refusal) = fair_use::check_journal(&view.state, &caller.actor.user)
             {
                 return (Err(refusal.into()), body);
@@ -199,13 +196,13 @@ async fn caller(
     cx: &Context,
     head: &Head,
     credentials: &Credentials,
-    needs: Needs,
+    route: &Route,
 ) -> Result<(Caller, View), ApiError> {
-    let reads = head.method == Method::GET || head.method == Method::HEAD;
+    let reads = is_read(head, route);
     let stale = !reads || consistency(head)? == Consistency::Stale;
     let view =
         cx.replica.view(if stale { Consistency::Stale } else { Consistency::Linearizable }, head.deadline).await?;
-    let first = admit(cx, credentials, &view, head, needs).await;
+    let first = admit(cx, credentials, &view, head, route).await;
     match first {
         Ok(caller) => Ok((caller, view)),
         Err(error @ (AuthError::Busy | AuthError::LockedOut { .. })) => Err(error.into()),
@@ -226,7 +223,7 @@ async fn caller(
                     return Err(error.into());
                 }
             }
-            let caller = admit(cx, credentials, &fresh, head, needs).await?;
+            let caller = admit(cx, credentials, &fresh, head, route).await?;
             Ok((caller, fresh))
         }
     }
@@ -237,16 +234,23 @@ async fn admit(
     credentials: &Credentials,
     view: &View,
     head: &Head,
-    needs: Needs,
+    route: &Route,
 ) -> Result<Caller, AuthError> {
     let caller = cx.access.authenticate(credentials, &view.state, head.peer).await?;
-    if caller.closing && needs != Needs::Job {
+    if caller.closing && route.needs != Needs::Job {
         return Err(AuthError::Wrong);
     }
-    if let Needs::Right(right) = needs {
-        caller.must(right)?;
+    if let Needs::Right(right) = route.needs
+        && let Err(forbidden) = caller.must(right)
+        && !(route.is_for_owners && pool_owner::owned_by(&view.state, &caller.actor.user).next().is_some())
+    {
+        return Err(forbidden);
     }
     Ok(caller)
+}
+
+fn is_read(head: &Head, route: &Route) -> bool {
+    head.method == Method::GET || head.method == Method::HEAD || route.is_read_only
 }
 
 /// Returns the requested read consistency. `?consistency=stale` is for clients that prefer old data to an error.

@@ -53,6 +53,11 @@ pub struct Route {
     pub is_long: bool,
     /// True if the resource is versioned: responses have an `ETag`, and writes accept `If-Match`.
     pub is_versioned: bool,
+    /// True for a POST route that changes nothing, and uses that method only because it needs a request body.
+    pub is_read_only: bool,
+    /// True if the owners of pools may call the route without its right. The handler must then limit its response to
+    /// their pools.
+    pub is_for_owners: bool,
     /// The supported query parameters.
     pub query: &'static [&'static str],
     /// The vendor's name for the required permission.
@@ -137,6 +142,8 @@ impl Route {
             is_quick: false,
             is_long: false,
             is_versioned: false,
+            is_read_only: false,
+            is_for_owners: false,
             query: &[],
             permission: "",
             docs,
@@ -153,6 +160,14 @@ impl Route {
 
     pub(super) const fn versioned(self) -> Route {
         Route { is_versioned: true, ..self }
+    }
+
+    pub(super) const fn read_only(self) -> Route {
+        Route { is_read_only: true, ..self }
+    }
+
+    pub(super) const fn for_owners(self) -> Route {
+        Route { is_for_owners: true, ..self }
     }
 
     pub(super) const fn query(self, query: &'static [&'static str]) -> Route {
@@ -179,10 +194,10 @@ impl Route {
         Route { docs: Docs { statuses, ..self.docs }, ..self }
     }
 
-    /// Returns true if the route's HTTP method is read-only.
+    /// Returns true if the route changes nothing.
     #[must_use]
     pub fn reads(&self) -> bool {
-        matches!(self.method, "GET" | "HEAD" | "OPTIONS")
+        self.is_read_only || matches!(self.method, "GET" | "HEAD" | "OPTIONS")
     }
 }
 

@@ -66,7 +66,9 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
         let before = get(&found.users, name);
         let created = User { disabled: Some(false), ..user.clone() };
         steps.extend(before.is_none().then(|| create_user(name, user, passwords.get(name))).flatten());
-        steps.extend(edit_user(name, before.unwrap_or(&created), user));
+        let before = before.cloned().unwrap_or(created);
+        let slave = before.slave.as_ref().map(|slave| goal.found.shown(Kind::Users, name, slave));
+        steps.extend(edit_user(name, &User { slave, ..before }, user));
     }
     for (name, group) in all(&wanted.user_groups) {
         steps.extend(group_steps(goal, name, group));

@@ -77,8 +77,8 @@ impl Apply {
         let located = |fault: Fault| bad((fault.line_in(&text), fault.what));
         let wanted = file::parse(&text).map_err(|fault| bad(fault).hint("nothing was changed"))?;
         self.check_prune(&wanted)?;
-        warnings::literal_names("slave", inputs::slave_names(&wanted).filter(|name| *name != "*"));
         let client = context.client.connect()?;
+        warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
         let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
             NoPlan::File(fault) => located(fault).hint("nothing was changed"),
             NoPlan::Cluster(failure) => failure,

@@ -7,6 +7,7 @@ use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
 use quartermaster_core::domain::pool::AUTOMATIC_PREFIX;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::SeatRules;
 use quartermaster_core::domain::time::Moment;
 
@@ -35,6 +36,8 @@ pub(super) struct Current {
     pub(super) licensed_accounts: Option<u64>,
     /// The pools that have usage today.
     pub(super) used_pools: Names,
+    /// By pool or user, the slave names that end in `*` but were entered before the cluster supported patterns.
+    pub(super) literals: BTreeMap<(Kind, String), Names>,
     pub(super) keys: Vec<types::Key>,
     pub(super) licenses: Vec<types::License>,
     pub(super) builtin_roles: BTreeMap<String, Names>,
@@ -96,6 +99,19 @@ impl Current {
         self.etags.extend(etag.map(|etag| ((kind, name.to_owned()), etag)));
     }
 
+    fn note_literals(&mut self, kind: Kind, name: &str, literals: Names) {
+        if self.rules.has_slave_patterns() && !literals.is_empty() {
+            self.literals.insert((kind, name.to_owned()), literals);
+        }
+    }
+
+    /// Returns a slave name of a pool or user as a plan shows it. A name that would become a pattern by being entered
+    /// again is marked, so that it differs from the same name in the file.
+    pub(super) fn shown(&self, kind: Kind, name: &str, slave: &str) -> String {
+        let is_literal = self.literals.get(&(kind, name.to_owned())).is_some_and(|literals| literals.contains(slave));
+        if is_literal { format!("{slave} (literal)") } else { slave.to_owned() }
+    }
+
     async fn read_accounts(&mut self, client: &Client) -> Result<(), Failure> {
         let (mut roles, mut groups, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for role in client.list::<types::Role>("roles").await? {
@@ -116,6 +132,8 @@ impl Current {
         }
         for user in client.list::<types::User>("users").await? {
             self.note(Kind::Users, &user.name, user.etag);
+            let literals = user.slave.iter().filter(|_| user.literal_slave).cloned().collect();
+            self.note_literals(Kind::Users, &user.name, literals);
             for group in user.groups {
                 groups
                     .entry(group)
@@ -140,11 +158,14 @@ impl Current {
             }
             self.used_pools.extend((pool.used_bytes > 0).then(|| pool.name.clone()));
             self.note(Kind::Pools, &pool.name, pool.etag);
+            self.note_literals(Kind::Pools, &pool.name, Names::from_iter(pool.literal_slaves));
+            // Older versions reject a file that mentions owners.
+            let owner = self.rules.has_pool_owners().then(|| pool.owner.unwrap_or_default());
             let (quota, slaves) =
                 (Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)), Some(Names::from_iter(pool.slaves)));
             pools.insert(
                 pool.name,
-                Pool { stack: Some(pool.stack), quota, slaves, description: Some(pool.description) },
+                Pool { stack: Some(pool.stack), quota, slaves, description: Some(pool.description), owner },
             );
         }
         self.config.pools = Some(pools);
@@ -158,7 +179,8 @@ impl Current {
             if !self.stacks.contains_key(&stack) {
                 let name = format!("{AUTOMATIC_PREFIX}{stack}");
                 let (quota, slaves) = (Some(Quota::Max), Some(Names::from(["*".to_owned()])));
-                let pool = Pool { stack: Some(stack.clone()), quota, slaves, description: Some(name.clone()) };
+                let owner = self.rules.has_pool_owners().then(String::new);
+                let pool = Pool { stack: Some(stack.clone()), quota, slaves, description: Some(name.clone()), owner };
                 self.config.pools.get_or_insert_default().entry(name).or_insert(pool);
             }
             let volume = self.stacks.entry(stack).or_default();

@@ -48,7 +48,7 @@ pub(super) struct Role {
 pub(super) struct User {
     pub(super) roles: Option<Names>,
     pub(super) disabled: Option<bool>,
-    /// The only slave that the user may report for; empty for any slave.
+    /// The slave or slave pattern that the user may report for; empty for any slave.
     pub(super) slave: Option<String>,
     /// The source that the user is bound to; empty for none.
     pub(super) source: Option<String>,
@@ -71,6 +71,8 @@ pub(super) struct Pool {
     pub(super) quota: Option<Quota>,
     pub(super) slaves: Option<Names>,
     pub(super) description: Option<String>,
+    /// The user group that owns the pool; empty for none.
+    pub(super) owner: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -30,7 +30,7 @@ Keys and units in the file match the flags:
   licenses = [\"licenses/2027.lic\"]
   [pools.web]
   quota = \"40GB\"
-  slaves = [\"web-1\"]
+  slaves = [\"web-*\"]
   [seats.sim]
   lease = \"2m\"
   reserve = { \"group:lab\" = 5 }";

@@ -6,6 +6,7 @@ use quartermaster_client::Request;
 use quartermaster_client::types::{NewPool, PoolChanges, QuotaWord};
 use quartermaster_core::domain::name::{self, check_text};
 use quartermaster_core::domain::pool::{AUTOMATIC_PREFIX, MAX_DESCRIPTION_CHARS, MAX_NAMED_SLAVES, MAX_POOLS};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_types::quantity::volume;
 
@@ -52,6 +53,12 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let mut taking = Vec::new();
     for (name, later) in &end {
         let before = get(found, name).filter(|pool| stays(name, pool));
+        let before = before.map(|before| with_marked_literals(goal, name, before));
+        let before = before.as_ref();
+        // If the file does not list the pool's slaves, their names are not entered again.
+        let lists_slaves = get(&goal.wanted.pools, name).is_some_and(|pool| pool.slaves.is_some());
+        let slaves = before.filter(|_| !lists_slaves).map_or(&later.slaves, |before| &before.slaves).clone();
+        let later = &Pool { slaves, ..later.clone() };
         let between = before.map(|before| least(before, later, max_stacks.contains(later.stack())));
         steps.extend(between.as_ref().and_then(|between| step(name, before, between)));
         taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
@@ -60,6 +67,11 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     taking.sort_by_key(|(is_sized, _)| *is_sized);
     steps.extend(taking.into_iter().map(|(_, step)| step));
     Ok(steps)
+}
+
+fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
+    let slaves = pool.slaves().map(|slave| goal.found.shown(Kind::Pools, name, slave)).collect();
+    Pool { slaves: Some(slaves), ..pool.clone() }
 }
 
 /// Returns a pool after it has released the quota and slaves that it loses. If it gains nothing, that is its final state.
@@ -76,18 +88,23 @@ fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
 }
 
 fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
-    // The plan does not mention the empty description of a new pool.
-    let description = later.description.clone().filter(|text| before.is_some() || !text.is_empty());
-    Step::towards((Kind::Pools, name), (before, &Pool { description, ..later.clone() }), || {
+    // The plan does not mention the empty fields of a new pool.
+    let [description, owner] =
+        [&later.description, &later.owner].map(|text| text.clone().filter(|text| before.is_some() || !text.is_empty()));
+    Step::towards((Kind::Pools, name), (before, &Pool { description, owner, ..later.clone() }), || {
         let quota = if later.is_max() { QuotaWord::max() } else { QuotaWord::Bytes(later.sized()) };
         let slaves = later.slaves().cloned().collect();
         let description = later.description.clone();
-        if before.is_some() {
-            let changes = PoolChanges { quota: Some(quota), slaves: Some(slaves), append_slaves: false, description };
+        let owner = later.owner.clone().filter(|owner| !owner.is_empty());
+        if let Some(before) = before {
+            let slaves = (before.slaves != later.slaves).then_some(slaves);
+            // Older nodes reject `owner`, so it is only sent when it changes.
+            let owner = (before.owner != later.owner).then_some(owner);
+            let changes = PoolChanges { quota: Some(quota), slaves, append_slaves: false, description, owner };
             return Request::edit_pool(name, &changes);
         }
         let description = description.unwrap_or_default();
-        Request::create_pool(&NewPool { slaves, description, ..NewPool::new(name, later.stack(), quota) })
+        Request::create_pool(&NewPool { slaves, description, owner, ..NewPool::new(name, later.stack(), quota) })
     })
 }
 
@@ -123,7 +140,9 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
             "description",
         ]))?;
         let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
-        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description: Some(description) });
+        let owner = owner(goal, name, wanted.owner, old.owner)?;
+        let description = Some(description);
+        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner });
     }
     // An automatic pool is only pruned if the file gives its MAX or its `*` to another pool.
     let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
@@ -140,6 +159,24 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         ));
     }
     Ok(end)
+}
+
+/// Returns a pool's owner after the plan has run, or `None` if the cluster does not support owners.
+fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>) -> Result<Option<String>, Fault> {
+    let has_owners = goal.found.rules.has_pool_owners();
+    if let Some(group) = wanted.as_ref().filter(|group| !group.is_empty()) {
+        let at = ["pools", pool, "owner"];
+        if !has_owners {
+            return Err(fault(&at, "a pool's owner requires a cluster upgrade: run quartermaster cluster upgrade"));
+        }
+        // A caller who cannot read the user groups leaves this check to the cluster.
+        if goal.found.config.user_groups.is_some() && !goal.keeps_group(group) {
+            return Err(fault(&at, format!("user group {group} would not exist after applying the file")));
+        }
+    }
+    // A group that is pruned loses its pools.
+    let old = old.filter(|group| goal.found.config.user_groups.is_none() || goal.keeps_group(group));
+    Ok(has_owners.then(|| wanted.or(old).unwrap_or_default()))
 }
 
 /// Sorts the pools in the file last, so that a conflict is reported at a line of the file.
@@ -201,4 +238,26 @@ fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::state::NEWEST_RULES;
+
+    use super::*;
+    use crate::config::current::Current;
+    use crate::config::file::parse;
+
+    #[test]
+    fn a_literal_name_changes_only_if_the_file_lists_it() {
+        let pool = "[pools.web]\nstack = 'enterprise'\nquota = 2\ndescription = ''\nowner = ''\nslaves = ['web-*']";
+        let literals = [((Kind::Pools, "web".to_owned()), Names::from(["web-*".to_owned()]))].into();
+        let found = Current { config: parse(pool).unwrap(), rules: NEWEST_RULES, literals, ..Current::default() };
+        let changes = |text| -> Vec<String> {
+            let steps = steps(Goal { wanted: &parse(text).unwrap(), found: &found, prune: &[] }).unwrap();
+            steps.iter().map(|step| step.words()[3].clone()).collect()
+        };
+        assert_eq!(changes(pool), ["slaves -web-* (literal)", "slaves +web-*"]);
+        assert!(changes("pools.web.quota = 2").is_empty());
+    }
 }

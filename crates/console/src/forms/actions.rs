@@ -36,7 +36,13 @@ const SLAVES: Field = field(
     "slaves",
     "Slaves",
     Kind::Slaves,
-    "One label or GUID per line. * accepts all slaves that no other pool lists.",
+    "One label, GUID or pattern such as web-* per line. * accepts all slaves that no other pool matches.",
+);
+const OWNER: Field = field(
+    name!(Pool.owner),
+    "Owner",
+    Kind::NameOrNull,
+    "A user group whose members can see this pool and its slaves. Leave empty for none.",
 );
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
 const PASSWORD: Field = field(
@@ -51,8 +57,12 @@ const MOVING: &str = "Future reports count against the new pool. Today's usage s
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
 const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
 const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "One user per line.");
-const ONLY_SLAVE: Field =
-    field(name!(User.slave), "Reports only for", Kind::NameOrNull, "A slave's GUID. Leave empty for any slave.");
+const ONLY_SLAVE: Field = field(
+    name!(User.slave),
+    "Reports only for",
+    Kind::NameOrNull,
+    "A slave's GUID, or a pattern such as web-*. Leave empty for any slave.",
+);
 const ONLY_SOURCE: Field = field(
     name!(User.source),
     "Monitors only",
@@ -154,13 +164,13 @@ const LICENSES: &[Action] = &[
 
 const POOLS: &[Action] = &[
     Action {
-        fields: &[NAME, field("stack", "Stack", Kind::Stack, ""), QUOTA, SLAVES, DESCRIPTION],
+        fields: &[NAME, field("stack", "Stack", Kind::Stack, ""), QUOTA, SLAVES, OWNER, DESCRIPTION],
         effect: "A pool gives some slaves a share of a stack's daily volume.",
         ..action("create-pool", "Create pool", "New pool", "createPool")
     },
     Action {
         subject: Subject::Pool,
-        fields: &[QUOTA, SLAVES, DESCRIPTION],
+        fields: &[QUOTA, SLAVES, OWNER, DESCRIPTION],
         effect: "You will see a preview before saving. A new quota also applies to today's usage so far.",
         confirm: Confirm::Preview,
         replays: true,
@@ -169,7 +179,8 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: Subject::Pool,
-        effect: "The pool's slaves move to the pool that accepts all slaves. If there is none, they have no pool.",
+        effect: "The pool's slaves move to the next pool whose pattern matches them, or to the pool that accepts all \
+            slaves. If there is none, they have no pool.",
         confirm: Confirm::Name,
         replays: true,
         ..action("delete-pool", "Delete pool", "Delete", "deletePool")

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_types::api::{Page, Pool, Slave};
 use quartermaster_types::quantity::human;
@@ -16,6 +17,9 @@ const MAX_OFFERED: usize = 200;
 /// Maximum number of slaves in one lookup, which equals the most that a pool can list.
 const MAX_LOOKUPS: usize = 10_000;
 
+/// The label of a name that ends in `*` but was entered before the cluster supported patterns.
+const LITERAL: &str = "Not a pattern until this list is changed";
+
 fn line(id: &str, label: Option<&String>) -> String {
     match label.filter(|label| *label != id && !label.trim().is_empty()) {
         Some(label) => format!("{} / {id}", label.replace('\n', " ").trim()),
@@ -25,7 +29,10 @@ fn line(id: &str, label: Option<&String>) -> String {
 
 /// The lines of the slaves that a pool names, by label.
 pub(super) fn lines(pool: &Pool) -> Vec<String> {
-    let mut lines: Vec<String> = pool.slaves.iter().map(|id| line(id, pool.slave_labels.get(id))).collect();
+    let literals: BTreeSet<&String> = pool.literal_slaves.iter().collect();
+    let marker = LITERAL.to_owned();
+    let label = |id| if literals.contains(id) { Some(&marker) } else { pool.slave_labels.get(id) };
+    let mut lines: Vec<String> = pool.slaves.iter().map(|id| line(id, label(id))).collect();
     lines.sort();
     lines
 }
@@ -69,8 +76,12 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
     for whole in new {
         let names = if find(whole)?.is_some() || whole.contains('/') { vec![whole] } else { parts(whole).collect() };
         for name in names {
+            if name == "*" || (name.ends_with('*') && visit.rules.has_slave_patterns()) {
+                lines.push(id(name).to_owned());
+                continue;
+            }
             let found = find(name)?;
-            unknown.extend((found.is_none() && name != "*").then(|| id(name).to_owned()));
+            unknown.extend(found.is_none().then(|| id(name).to_owned()));
             lines.push(found.map_or_else(|| name.to_owned(), |slave| line(&slave.slave, Some(&slave.label))));
         }
     }

@@ -65,7 +65,8 @@ impl Subject {
             Subject::Pool => {
                 let pool: Pool = body(&read(item("pools")?).await?)?;
                 let quota = pool.quota_bytes.map_or_else(|| "MAX".to_owned(), quantity::exact);
-                (json!({"quota": quota, "slaves": slaves::lines(&pool), "description": pool.description}), "")
+                let slaves = slaves::lines(&pool);
+                (json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description}), "")
             }
             Subject::SeatRules => (json!(body::<SeatType>(&read(item("seats")?).await?)?.rules), ""),
             Subject::Member => {

@@ -1,13 +1,14 @@
 //! The Pools screen and the pages of a single pool or slave.
 
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
+use quartermaster_types::api::{self as api, Pool, QuotaState, Slave, SlaveState, Stack};
 
 use super::{top, usage};
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, joined};
+use crate::view::{Block, Cell, Link, Notice, Page, Section, Table, Tone, joined};
 use crate::visit::Visit;
 
 /// Maximum number of stacks on a page.
@@ -32,18 +33,19 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         title: "Pools",
         name: "pools",
         filters: &[SEARCH, Filter::Typed("stack", "Stack", "text")],
-        heads: &["Pool", "State", "Used today", "Days over", "Slaves"],
+        heads: &["Pool", "State", "Used today", "Days over", "Slaves", "Owner"],
         empty: "No pools yet. Installing the first license creates a pool for all slaves.",
         ..List::default()
     };
     let pools = pools.section(visit, |pool: &Pool| {
         let name = &pool.name;
         let slaves = Cell::number(pool.slave_count).link(visit.page("pool").with("name", name));
-        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(pool), window(visit, &stacks, pool), slaves]
+        let (days, owner) = (window(visit, &stacks, pool), Cell::text(pool.owner.as_deref().unwrap_or_default()));
+        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(pool), days, slaves, owner]
     });
     Ok(Page::new("pools", "Pools and slaves")
         .links(visit.actions(&["create-pool"], ""))
-        .section(Section::new("Active stacks").block(table))
+        .section(visit.may(Right::View).then(|| Section::new("Active stacks").block(table)))
         .section(pools.await)
         .section(slaves(visit, "").await))
 }
@@ -51,20 +53,26 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
     let name = &pool.name;
+    let owner = pool.owner.as_ref().map(|owner| format!(", owned by {owner}")).unwrap_or_default();
+    let literals = (!pool.literal_slaves.is_empty()).then(|| {
+        Notice::new(Tone::Warning, format!("These names are not patterns: {}.", joined(&pool.literal_slaves)))
+            .more("They were entered before the cluster supported patterns. Enter them again after the upgrade.")
+    });
     let tiles = [
-        ("State", state(&pool).note(format!("Stack {}", pool.stack))),
+        ("State", state(&pool).note(format!("Stack {}{owner}", pool.stack))),
         ("Used today", used(&pool)),
         ("Days over", window(visit, &stacks(visit).await?, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
     let is_kept = visit.rules.counts_usage_by_pool();
-    let more = is_kept
+    let more = (is_kept && visit.may(Right::View))
         .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
     let largest =
         async |by| if is_kept { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None };
     let (of_slaves, of_sourcetypes) = (largest("slave").await, largest("sourcetype").await);
     Ok(Page::new("pools", name)
         .lead(&pool.description)
+        .notice(literals)
         .links(visit.history(name))
         .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
@@ -122,7 +130,11 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
     list.section(visit, row).await
 }
 
+/// Returns the stacks, or none for a user who sees only the pools that they own.
 pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
+    if !visit.may(Right::View) && !visit.identity.pools.is_empty() {
+        return Ok(Vec::new());
+    }
     Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", MAX_STACKS)).await?.items)
 }
 
@@ -132,14 +144,14 @@ pub(super) fn used(pool: &Pool) -> Cell {
 }
 
 fn state(pool: &Pool) -> Cell {
-    if !pool.active {
-        Cell::badge(Tone::Info, "inactive")
-    } else if pool.in_violation {
-        Cell::badge(Tone::Bad, "in violation")
-    } else if pool.used_bytes > pool.effective_quota_bytes {
-        Cell::badge(Tone::Warning, "over quota")
-    } else {
-        Cell::badge(Tone::Good, "within quota")
+    match (pool.active, pool.in_violation, pool.state) {
+        (false, _, Some(QuotaState::Over)) => Cell::badge(Tone::Warning, "inactive, over quota"),
+        (false, ..) => Cell::badge(Tone::Info, "inactive"),
+        (_, true, Some(QuotaState::Over)) => Cell::badge(Tone::Bad, "in violation, over quota"),
+        (_, true, _) => Cell::badge(Tone::Bad, "in violation"),
+        (.., Some(QuotaState::Over)) => Cell::badge(Tone::Warning, "over quota"),
+        (.., Some(QuotaState::Near)) => Cell::badge(Tone::Warning, "near quota"),
+        _ => Cell::badge(Tone::Good, "within quota"),
     }
 }
 
@@ -154,7 +166,9 @@ fn slave_state(slave: &Slave) -> Cell {
 
 /// A box for each day of the window in which a pool's warnings count.
 fn window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
-    let days = stacks.iter().find(|stack| stack.id == pool.stack).map_or(0, |stack| stack.window_days);
+    let Some(days) = stacks.iter().find(|stack| stack.id == pool.stack).map(|stack| stack.window_days) else {
+        return Cell::number(pool.warning_count);
+    };
     let boxes = (1..=u16::try_from(days).unwrap_or(MAX_BOXES).min(MAX_BOXES)).rev().map(|ago| {
         let day = visit.clock.days_ago(ago);
         (day.to_string(), pool.warning_days.contains(&day))

@@ -35,6 +35,7 @@ use super::seat::state::{Reservation, Seats, Tally};
 use super::seat::types::SeatType;
 use super::seat::{QueueEntry, Session, cover};
 use super::slave::Slave;
+use super::slave::pattern::Patterns;
 use super::slave::table::Slaves;
 use super::source::Source;
 use super::state::State;
@@ -119,6 +120,8 @@ enum Chunk {
     UserSources(Vec<(Name, Name)>),
     /// The licenses assigned to each session (since rules version 8).
     Covers(Vec<cover::Entry>),
+    /// Pools, and the user groups that own them.
+    PoolOwners(Vec<(Name, Name)>),
 }
 
 /// Seat data without the large collections.
@@ -233,10 +236,11 @@ fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
 }
 
-/// Returns the chunks for account limits and source bindings. There are none before rules version 8.
+/// Returns the chunks for account limits, source bindings and pool owners. There are none before rules version 8.
 fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let bindings = chunked(state.accounts.sources.clone().into_iter(), |part| Chunk::UserSources(part.collect()));
-    chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings)
+    let owners = chunked(state.pools.owners.clone().into_iter(), |part| Chunk::PoolOwners(part.collect()));
+    chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings).chain(owners)
 }
 
 /// Returns true if an encoded chunk holds slaves or report ids. Only the chunk's variant tag is read.
@@ -317,6 +321,7 @@ impl Loader {
                 // Derived data is not stored. It depends on several chunks, so it is rebuilt after the last one.
                 Arc::make_mut(&mut state.seats).finish_loading();
                 state.accounts.seats_taken = license::count_taken_seats(state);
+                state.pools.patterns = Patterns::of(&state.pools.by_slave);
                 state.pools.violating = warning::violating_pools(state);
                 state.pools.has_warnings = warning::has_warnings(state);
                 state.licensing.features = warning::known_features(state);
@@ -366,6 +371,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
         Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
+        Chunk::PoolOwners(owners) => state.pools.owners.extend(owners),
         Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
         Chunk::Covers(entries) => Arc::make_mut(&mut state.seats).covers.load(entries),
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
@@ -455,6 +461,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::RemovedToday(_)
         | Chunk::LateQuotas(..)
         | Chunk::DeletedPools(_)
+        | Chunk::PoolOwners(_)
         | Chunk::Proofs(_)
         | Chunk::Covers(_)
         | Chunk::Outage(_)

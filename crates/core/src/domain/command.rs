@@ -173,6 +173,16 @@ pub enum Command {
     MoveSlaves(MoveSlaves),
     /// Records data from an external license server, or removes such a server.
     Source(SourceCommand),
+    /// Creates a pool that a user group owns. Requires rules version 8 or later.
+    CreateOwnedPool {
+        create: CreatePool,
+        owner: Name,
+    },
+    /// Changes a pool, and sets or removes its owner. Requires rules version 8 or later.
+    EditOwnedPool {
+        edit: EditPool,
+        owner: Option<Name>,
+    },
 }
 
 impl Command {
@@ -189,8 +199,8 @@ impl Command {
             Command::RemoveLicense { .. } => CommandKind::RemoveLicense,
             Command::GrantBuiltin { .. } => CommandKind::GrantBuiltin,
             Command::ActivateGroup { .. } => CommandKind::ActivateGroup,
-            Command::CreatePool(_) => CommandKind::CreatePool,
-            Command::EditPool(_) => CommandKind::EditPool,
+            Command::CreatePool(_) | Command::CreateOwnedPool { .. } => CommandKind::CreatePool,
+            Command::EditPool(_) | Command::EditOwnedPool { .. } => CommandKind::EditPool,
             Command::DeletePool { .. } => CommandKind::DeletePool,
             Command::ReportUsage { .. } => CommandKind::ReportUsage,
             Command::EditSlave(_) => CommandKind::EditSlave,

@@ -214,6 +214,8 @@ pub enum Event {
     RefusalsCounted(Box<RefusalCount>),
     /// A user's source binding was set or removed.
     UserBound { name: Name, source: Option<Name> },
+    /// The user group that owns a pool was set or removed.
+    PoolOwnerSet { pool: Name, owner: Option<Name> },
 }
 
 /// A usage report and its result.

@@ -24,6 +24,7 @@ pub mod license;
 pub mod name;
 pub mod origin;
 pub mod pool;
+pub mod pool_owner;
 pub mod proposal;
 pub mod record;
 pub mod refusal;
@@ -80,6 +81,12 @@ fn decide_command<'a>(
         Command::ActivateGroup { group } => license::stack::activate(state, group),
         Command::CreatePool(create) => pool::create(state, create),
         Command::EditPool(edit) => pool::edit(state, edit),
+        Command::CreateOwnedPool { create, owner } => {
+            pool_owner::assign(state, actor, pool::create(state, create)?, &create.pool, Some(owner))
+        }
+        Command::EditOwnedPool { edit, owner } => {
+            pool_owner::assign(state, actor, pool::edit(state, edit)?, &edit.pool, owner.as_ref())
+        }
         Command::DeletePool { pool } => pool::delete(state, pool),
         Command::MoveSlaves(request) => pool::move_slaves(state, request),
         Command::ReportUsage { reports } => return usage::count_reports(state, actor, reports),
@@ -133,6 +140,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::PoolEdited { name, quota, members, description } => {
             pool::edited(state, name, *quota, members, description)
         }
+        Event::PoolOwnerSet { pool, owner } => pool_owner::assigned(state, pool, owner.as_ref()),
         Event::PoolDeleted { name } => pool::deleted(state, name),
         Event::ReportCounted(report) => {
             usage::apply::apply_reports(state, &[report.into()]);

@@ -1,6 +1,7 @@
 //! Pools, which divide a stack's volume among slaves.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
-use super::slave::spelling;
+use super::slave::pattern::{self, Patterns};
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::placement;
@@ -31,7 +32,7 @@ pub enum Quota {
 pub struct Members {
     /// True for a catch-all pool (`*`), which contains every slave that no other pool of the stack lists.
     pub all: bool,
-    /// Slaves by GUID.
+    /// The GUIDs of slaves, and [patterns](pattern).
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub named: Set<SlaveId>,
 }
@@ -69,7 +70,7 @@ pub struct Pools {
     pub stack_over_days: Map<Name, Vec<Day>>,
     /// The next pool's number.
     pub next: PoolUid,
-    /// Maps each listed slave to the pools that list it.
+    /// Maps each listed slave or pattern to the pools that list it.
     pub by_slave: Map<SlaveId, Set<Name>>,
     /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
@@ -84,6 +85,12 @@ pub struct Pools {
     /// days.
     #[serde(skip)]
     pub has_warnings: bool,
+    /// The patterns in `by_slave`, from which this index is derived.
+    #[serde(skip)]
+    pub patterns: Patterns,
+    /// The user group that owns each pool, by the pool's name (since rules version 8).
+    #[serde(skip)]
+    pub owners: Map<Name, Name>,
 }
 
 /// The data that outlives a pool: its name, and the days on which it exceeded its quota.
@@ -129,6 +136,8 @@ pub struct MoveSlaves {
 pub const MAX_POOLS: usize = 10_000;
 /// Maximum number of slaves listed in one pool. The limit exists because each edit contains the whole list.
 pub const MAX_NAMED_SLAVES: usize = 10_000;
+/// Maximum number of distinct patterns in the cluster, because a request for headroom may list all of them.
+pub const MAX_PATTERNS: usize = 10 * MAX_POOLS;
 /// Maximum total number of members in the pools that one move takes slaves from. The move's record lists them all.
 const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
 /// Maximum length of a description, in characters.
@@ -143,6 +152,24 @@ pub(super) struct NewPool<'a> {
     pub(super) members: &'a Members,
     pub(super) description: &'a Name,
     pub(super) fixed: bool,
+}
+
+impl Members {
+    /// Returns the members as users write them, in order. `*` comes first.
+    #[must_use]
+    pub fn written(&self) -> Vec<String> {
+        let mut named: Vec<String> = self.named.iter().map(|member| pattern::written(member)).collect();
+        named.sort_unstable();
+        self.all.then(|| "*".to_owned()).into_iter().chain(named).collect()
+    }
+
+    /// Adds a GUID or a pattern. A pattern replaces the GUID that is written the same way.
+    fn add(&mut self, state: &State, member: SlaveId) {
+        if let Some(literal) = pattern::literal_of(&member).filter(|_| state.rules.has_slave_patterns()) {
+            self.named.remove(&literal);
+        }
+        self.named.insert(member);
+    }
 }
 
 impl Pool {
@@ -207,7 +234,7 @@ pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, R
         return Err(Refusal::TooMany { what: "pools".into(), limit: MAX_POOLS as u64 });
     }
     check_quota(state, &stack, &create.pool, create.quota, None)?;
-    let members = spelling::members(state, &create.members);
+    let members = entered(state, &create.members)?;
     check_members(state, &stack, &create.pool, &members, &Members::default())?;
     Ok(vec![Event::PoolCreated {
         uid: state.pools.next,
@@ -229,12 +256,13 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
     if quota != pool.quota {
         check_quota(state, &pool.stack, &pool.name, quota, Some(pool.quota))?;
     }
-    let wanted = edit.members.as_ref().map(|wanted| spelling::members(state, wanted));
+    let wanted = edit.members.as_ref().map(|wanted| entered(state, wanted)).transpose()?;
     let members = match wanted {
         None => pool.members.clone(),
         Some(wanted) if edit.append => {
-            let named = pool.members.named.clone().union(wanted.named);
-            Members { all: pool.members.all || wanted.all, named }
+            let mut members = Members { all: pool.members.all || wanted.all, ..pool.members.clone() };
+            wanted.named.into_iter().for_each(|member| members.add(state, member));
+            members
         }
         Some(wanted) => wanted,
     };
@@ -245,28 +273,42 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
     Ok(vec![Event::PoolEdited { name: pool.name.clone(), quota, members, description }])
 }
 
-/// Removes slaves from all pools that list them, and adds them to the target pool. If the target is the catch-all pool,
-/// it does not need to list them.
+/// Returns the stored form of the members in a command.
+fn entered(state: &State, members: &Members) -> Result<Members, Refusal> {
+    let mut stored = Members { all: members.all, named: Set::new() };
+    for name in &members.named {
+        let member = pattern::entered(state, name)?;
+        if state.rules.has_slave_patterns() && pattern::prefix(&member) == Some("") {
+            stored.all = true;
+        } else {
+            stored.named.insert(member);
+        }
+    }
+    Ok(stored)
+}
+
+/// Removes slaves or patterns from all pools that list them, and adds them to the target pool. The catch-all pool lists
+/// a slave only if the slave would otherwise end up elsewhere.
 pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
     let target = editable(state, &request.pool)?;
     check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
     let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
     let (mut sources, mut members) = (BTreeMap::<&Name, Members>::new(), target.members.clone());
     for asked in &request.slaves {
-        let id = spelling::known_as(state, asked);
-        let slave = state.slaves.get(&id);
-        let named_by = state.pools.by_slave.get(&id);
-        if slave.is_none() && named_by.is_none() {
-            return Err(Refusal::NoSuchSlave { slave: shortened(asked) });
+        let id = pattern::entered(state, asked).ok().filter(|id| is_movable(state, id));
+        let id = id.ok_or_else(|| Refusal::NoSuchSlave { slave: shortened(asked) })?;
+        for (listed, name) in listings(state, &id).filter(|(_, name)| **name != target.name) {
+            sources.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(listed);
         }
-        for name in named_by.into_iter().flatten().filter(|name| **name != target.name) {
-            sources.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(&id);
-        }
-        if !takes_all || slave.is_some_and(|slave| !slave.requested_pool.is_empty()) {
-            members.named.insert(id);
+        let needs_listing = !takes_all
+            || pattern::prefix(&id).is_some()
+            || state.pools.patterns.matching(&id).next().is_some()
+            || state.slaves.get(&id).is_some_and(|slave| !slave.requested_pool.is_empty());
+        if needs_listing {
+            members.add(state, id);
         }
     }
-    check_size(&members)?;
+    check_size(state, &members)?;
     let remaining: usize = sources.values().map(|members| members.named.len()).sum();
     check_range("slaves that stay in the pools they leave", remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
     let joined = (members != target.members).then_some((&target.name, members));
@@ -275,6 +317,24 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
         Event::PoolEdited { name: name.clone(), quota: *quota, members, description: description.clone() }
     });
     Ok(edits.collect())
+}
+
+/// Returns each pool that lists a stored name, along with the name that it lists. For a pattern, this includes the pools
+/// that list a GUID that is written the same way.
+fn listings<'a>(state: &'a State, member: &SlaveId) -> impl Iterator<Item = (&'a SlaveId, &'a Name)> + use<'a> {
+    let names = std::iter::once(member.clone()).chain(pattern::literal_of(member));
+    let found = names.filter_map(|name| state.pools.by_slave.get_key_value(&name));
+    found.flat_map(|(listed, pools)| pools.iter().map(move |pool| (listed, pool)))
+}
+
+/// Returns true if a pool lists a stored name, or if it matches a slave that has reported. `*` cannot be moved.
+fn is_movable(state: &State, member: &SlaveId) -> bool {
+    let Some(prefix) = pattern::prefix(member).filter(|_| state.rules.has_slave_patterns()) else {
+        return state.slaves.contains_key(member) || state.pools.by_slave.contains_key(member);
+    };
+    let first = state.slaves.range(Bound::Included(prefix), Bound::Unbounded).next();
+    let has_reported = first.is_some_and(|slave| slave.id.starts_with(prefix));
+    !prefix.is_empty() && (has_reported || listings(state, member).next().is_some())
 }
 
 /// Deletes a pool; its usage stays in the totals of the days.
@@ -318,26 +378,31 @@ fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Opti
 
 /// Checks that a stack has at most one catch-all pool, and that no slave is listed in two of its pools.
 fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, before: &Members) -> Result<(), Refusal> {
-    check_size(after)?;
+    check_size(state, after)?;
     if let Some(other) = state.pools.catch_all.get(stack).filter(|other| after.all && *other != pool) {
         return Err(Refusal::CatchAllExists { pool: other.clone() });
     }
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
-        check_name("slave", slave)?;
-        let pools = state.pools.by_slave.get(slave).into_iter().flatten();
-        if let Some(other) = pools
-            .into_iter()
+        let written = pattern::written(slave);
+        // Under older rules, a name may have been entered in the stored form of a pattern, which is not valid.
+        check_name("slave", if state.rules.has_slave_patterns() { &written } else { slave })?;
+        if let Some(other) = listings(state, slave)
+            .map(|(_, other)| other)
             .find(|other| *other != pool && state.pools.by_name.get(*other).is_some_and(|other| other.stack == *stack))
         {
-            return Err(Refusal::SlaveInOtherPool { slave: slave.clone(), pool: other.clone() });
+            return Err(Refusal::SlaveInOtherPool { slave: written.into(), pool: other.clone() });
         }
     }
     Ok(())
 }
 
-fn check_size(members: &Members) -> Result<(), Refusal> {
+fn check_size(state: &State, members: &Members) -> Result<(), Refusal> {
     if members.named.len() > MAX_NAMED_SLAVES {
         return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: MAX_NAMED_SLAVES as u64 });
+    }
+    let is_new = |member: &&SlaveId| pattern::prefix(member).is_some() && !state.pools.by_slave.contains_key(*member);
+    if state.pools.patterns.len() + members.named.iter().filter(is_new).count() > MAX_PATTERNS {
+        return Err(Refusal::TooMany { what: "slave patterns".into(), limit: MAX_PATTERNS as u64 });
     }
     Ok(())
 }
@@ -411,13 +476,14 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     }
     state.pools.names.remove(&pool.uid);
     state.pools.violating.remove(&pool.uid);
+    state.pools.owners.remove(name);
     update_indexes(state, name, &pool.stack, &pool.members, &Members::default());
     if !state.licensing.licenses.values().any(|license| license.meters().any(|meter| meter.stack == pool.stack)) {
         super::license::stack::refresh(state, &pool.stack);
     }
 }
 
-/// Updates the two indexes from slaves to pools after a pool's members changed.
+/// Updates the indexes from slaves to pools after a pool's members changed.
 fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members, after: &Members) {
     for slave in before.named.iter().filter(|slave| !after.named.contains(*slave)) {
         if let Some(pools) = state.pools.by_slave.get_mut(slave) {
@@ -426,9 +492,11 @@ fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members
                 state.pools.by_slave.remove(slave);
             }
         }
+        state.pools.patterns.set(slave, state.pools.by_slave.get(slave));
     }
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
         state.pools.by_slave.entry(slave.clone()).or_default().insert(name.clone());
+        state.pools.patterns.set(slave, state.pools.by_slave.get(slave));
     }
     if before.all && !after.all {
         state.pools.catch_all.remove(stack);

@@ -126,6 +126,10 @@ predicates! {
         demotes_repeats,
         /// Users can be bound to a source.
         binds_users_to_sources,
+        /// A slave name that ends in `*` is a pattern, both in a pool and in a user's binding.
+        has_slave_patterns,
+        /// A user group can own a pool.
+        has_pool_owners,
         /// API tokens can be restricted from creating credentials.
         has_restricted_tokens,
         /// The last use of each token is recorded.

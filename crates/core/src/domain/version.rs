@@ -62,7 +62,7 @@ impl<'a> Object<'a> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "most commands edit nothing")]
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
         Some(match command {
-            Command::EditPool(edit) => Object::Pool(&edit.pool),
+            Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => Object::Pool(&edit.pool),
             Command::DeletePool { pool } => Object::Pool(pool),
             Command::EditSlave(edit) => Object::Slave(&edit.slave),
             Command::ForgetSlave { slave } => Object::Slave(slave),
@@ -95,7 +95,8 @@ impl<'a> Object<'a> {
         Some(match self {
             Object::Pool(name) => {
                 let pool = state.pools.by_name.get(name)?;
-                hash(&(pool.uid, pool.quota, &pool.members, &pool.description))
+                let fields = (pool.uid, pool.quota, &pool.members, &pool.description);
+                state.pools.owners.get(name).map_or_else(|| hash(&fields), |owner| hash(&(fields, owner)))
             }
             Object::Slave(id) => return state.slaves.get(&known_as(state, id))?.version(state),
             Object::User(name) => {

@@ -39,6 +39,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::GroupActivated { group: name }
         | Event::PoolCreated { name, .. }
         | Event::PoolEdited { name, .. }
+        | Event::PoolOwnerSet { pool: name, .. }
         | Event::PoolDeleted { name }
         | Event::UserPut { name, .. }
         | Event::UserBound { name, .. }

@@ -66,7 +66,7 @@ pub struct Breakdown<'a> {
     pub usage: &'a UsageHistory,
     /// The grouping.
     pub by: By,
-    /// Restricts the breakdown to these pools, which have all had the same name. Requires [`By::is_in_pools`].
+    /// Restricts the breakdown to these pools, in ascending order. Requires [`By::is_in_pools`] or [`By::Pool`].
     pub pools: Option<&'a [PoolUid]>,
 }
 
@@ -80,6 +80,18 @@ impl<'a> Breakdown<'a> {
     pub fn bytes(self, totals: &DayTotals) -> u64 {
         let of_pools = |pools: &[PoolUid]| pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).sum();
         self.pools.map_or(totals.bytes, of_pools)
+    }
+
+    /// Returns the quota of the newest of the pools that had usage on a day, and whether any of them exceeded its quota.
+    #[must_use]
+    pub fn quota(self, totals: &DayTotals) -> Option<(u64, bool)> {
+        let mut used = self.pools?.iter().filter_map(|uid| totals.pools.get(uid));
+        Some((used.clone().next_back()?.quota_bytes, used.any(|used| used.is_over())))
+    }
+
+    /// Returns the pools whose usage is split by slave or sourcetype.
+    fn split_pools(self) -> Option<&'a [PoolUid]> {
+        self.pools.filter(|_| self.by != By::Pool)
     }
 
     /// Returns the rows for the given pools. Usage that cannot be attributed to a name goes into [`OTHER`].
@@ -108,7 +120,7 @@ impl<'a> Breakdown<'a> {
     /// all.
     #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
-        if let Some(pools) = self.pools {
+        if let Some(pools) = self.split_pools() {
             return Box::new(self.rows_in_pools(day, totals, pools));
         }
         let with_quota = |name, used: &DayUse| Row {
@@ -120,7 +132,8 @@ impl<'a> Breakdown<'a> {
             By::Pool => {
                 // Both are ordered by number.
                 let mut known = self.state.pools.histories.iter().peekable();
-                Box::new(totals.pools.iter().map(move |(uid, used)| {
+                let is_included = move |uid: &PoolUid| self.pools.is_none_or(|pools| pools.binary_search(uid).is_ok());
+                Box::new(totals.pools.iter().filter(move |(uid, _)| is_included(uid)).map(move |(uid, used)| {
                     while known.next_if(|(number, _)| *number < uid).is_some() {}
                     let name = known.next_if(|(number, _)| *number == uid).map(|(_, pool)| pool.name.as_str());
                     with_quota(name.map_or_else(|| format!("#{uid}").into(), Cow::from), used)
@@ -145,7 +158,7 @@ impl<'a> Breakdown<'a> {
     /// Returns the first day from which all days are kept in this grouping. A later day without rows had no usage.
     #[must_use]
     pub fn kept_from(self) -> Day {
-        if self.pools.is_some() {
+        if self.split_pools().is_some() {
             return self.usage.pools.since().unwrap_or(Day(self.state.calendar.today.0 + 1));
         }
         let has_rows = |day: Day| match self.by {
@@ -160,8 +173,8 @@ impl<'a> Breakdown<'a> {
     }
 
     /// Returns true if a row [`OTHER`] may stand for names that are not kept.
-    pub(super) const fn has_other(self) -> bool {
-        self.pools.is_some() || matches!(self.by, By::Dimension(_))
+    pub(super) fn has_other(self) -> bool {
+        self.split_pools().is_some() || matches!(self.by, By::Dimension(_))
     }
 
     /// Returns the names whose usage differs most between two retained days, with their bytes on each day. A name is

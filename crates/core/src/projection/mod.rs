@@ -9,6 +9,7 @@ pub mod excess;
 pub mod expiry;
 pub mod forecast;
 pub mod groups;
+pub mod headroom;
 pub mod hours;
 pub mod messages;
 pub mod pool_hours;

@@ -11,7 +11,7 @@ use super::slaves::{self, SlaveStatus, SlaveView};
 use crate::domain::license::warning;
 use crate::domain::name::Name;
 use crate::domain::pool::Pool;
-use crate::domain::slave::Slave;
+use crate::domain::slave::{Slave, pattern};
 use crate::domain::state::State;
 use crate::domain::usage::{self, placement};
 
@@ -26,6 +26,8 @@ pub struct SlaveFilter {
     pub search: Search,
     /// Matches slaves whose GUID or label is one of these. An empty list matches all.
     pub names: BTreeSet<Name>,
+    /// Matches slaves whose usage is counted in one of these pools, and hides what concerns other pools.
+    pub within: Option<BTreeSet<Name>>,
 }
 
 /// A sort order for slaves, other than by GUID.
@@ -44,7 +46,27 @@ type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
 impl SlaveFilter {
     /// Returns the matching slaves, ordered by GUID and starting after `after`.
     pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
-        self.fitting(state, after).map(|slave| slaves::view(state, slave))
+        self.fitting(state, after).map(|slave| self.view(state, slave))
+    }
+
+    /// Returns the slave with this GUID, unless [`SlaveFilter::within`] hides it.
+    #[must_use]
+    pub fn one<'a>(&self, state: &'a State, id: &str) -> Option<SlaveView<'a>> {
+        state.slaves.get(id).filter(|slave| self.is_within(state, slave)).map(|slave| self.view(state, slave))
+    }
+
+    fn is_within(&self, state: &State, slave: &Slave) -> bool {
+        self.within.as_ref().is_none_or(|pools| {
+            placement::pool_of(state, &slave.id, &slave.requested_pool).is_some_and(|pool| pools.contains(&pool.name))
+        })
+    }
+
+    fn view<'a>(&self, state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
+        let view = slaves::view(state, slave);
+        match &self.within {
+            Some(pools) => view.within(state, pools),
+            None => view,
+        }
     }
 
     /// Returns the first `most` matching slaves in the given order, and the total number of matches.
@@ -72,7 +94,7 @@ impl SlaveFilter {
         } else {
             smallest(keys, most)
         };
-        (first.into_iter().filter_map(|(.., id)| slaves::slave(state, id)).collect(), total)
+        (first.into_iter().filter_map(|(.., id)| self.one(state, id)).collect(), total)
     }
 
     fn fitting<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> Slaves<'a> {
@@ -81,6 +103,12 @@ impl SlaveFilter {
         let in_pool: Slaves<'a> = match self.pool.as_ref().map(|name| state.pools.by_name.get(name)) {
             None => Box::new(all),
             Some(None) => Box::new(std::iter::empty()),
+            Some(Some(pool)) if !state.pools.patterns.is_empty() => {
+                let candidates: Slaves<'a> = if pool.members.all { Box::new(all) } else { listed(state, pool, after) };
+                let is_in_pool =
+                    |id: &str| placement::pool_in(state, &pool.stack, id).is_some_and(|own| own.uid == pool.uid);
+                Box::new(candidates.filter(move |slave| is_in_pool(&slave.id)))
+            }
             Some(Some(pool)) if pool.members.all => {
                 let mut is_elsewhere = named_by(state, |other| other.stack == pool.stack && other.uid != pool.uid);
                 Box::new(all.filter(move |slave| !is_elsewhere(&slave.id)))
@@ -95,11 +123,27 @@ impl SlaveFilter {
         });
         let names = &self.names;
         let found = found.filter(|slave| names.is_empty() || names.contains(&slave.id) || names.contains(&slave.label));
+        let found = found.filter(move |slave| self.is_within(state, slave));
         match &self.status {
             Some(status) => with_status(state, status, found),
             None => Box::new(found),
         }
     }
+}
+
+/// Returns the slaves that match a GUID or pattern of a pool, ordered by GUID and starting after `after`.
+fn listed<'a>(state: &'a State, pool: &'a Pool, after: Option<&'a str>) -> Slaves<'a> {
+    // The slaves that match a pattern are adjacent, so each member is a range. A pattern sorts before the members that
+    // it covers, which are dropped.
+    let mut members: Vec<&str> = pool.members.named.iter().map(Name::as_str).collect();
+    let start = |member: &'a str| pattern::prefix(member).unwrap_or(member);
+    members.sort_by_key(|member| (start(member), pattern::prefix(member).is_none()));
+    members.dedup_by(|next, kept| pattern::matches(kept, start(next)));
+    Box::new(members.into_iter().flat_map(move |member| {
+        let from =
+            after.filter(|after| *after >= start(member)).map_or(Bound::Included(start(member)), Bound::Excluded);
+        state.slaves.range(from, Bound::Unbounded).take_while(move |slave| pattern::matches(member, &slave.id))
+    }))
 }
 
 /// Returns the slaves that have this status.
@@ -136,7 +180,7 @@ fn named_by<'a>(state: &'a State, counts: impl Fn(&Pool) -> bool + 'a) -> impl F
 pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
     let mut is_named = placement::pool_for_all(state).is_none().then(|| named_by(state, is_active));
-    move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id))
+    move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id) && placement::pool_by_pattern(state, id).is_none())
 }
 
 /// Returns a predicate for slaves in violation. A slave's pool is looked up only if the result depends on which active

@@ -1,5 +1,6 @@
 //! Slaves: their usage, pools, warnings and features.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -68,6 +69,21 @@ pub struct SlaveView<'a> {
     /// True if it has too many warnings.
     pub in_violation: bool,
     pub features: Features,
+}
+
+impl SlaveView<'_> {
+    /// Removes the names of all other pools, and the slave's usage in them.
+    #[must_use]
+    pub fn within(mut self, state: &State, pools: &BTreeSet<Name>) -> Self {
+        let own = self.slave.by_pool.iter().filter(|_| self.slave.used.day == state.calendar.today);
+        let own = own.filter_map(|(uid, bytes)| Some((state.pools.names.get(uid.as_ref()?)?.clone(), *bytes)));
+        self.used_by_pool = own.filter(|(name, _)| pools.contains(name)).collect();
+        self.used_by_pool.sort_unstable();
+        self.used_bytes = self.used_by_pool.iter().map(|(_, bytes)| bytes).sum();
+        self.disallowed_bytes = self.disallowed_bytes.min(self.used_bytes);
+        self.pools.retain(|name| pools.contains(*name));
+        self
+    }
 }
 
 /// Returns all slaves, ordered by GUID and starting after `after`.
@@ -153,15 +169,9 @@ pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
     LocalView { id, label: state.cluster_name.clone(), warnings, features: Features::when(state, violating) }
 }
 
-/// Returns a slave's pool in each stack, whether it has reported or not: the pool that names it, otherwise the
-/// catch-all pool.
-pub fn pools_of<'a>(state: &'a State, id: &str) -> impl Iterator<Item = &'a Pool> + use<'a> {
-    let named = state.pools.by_slave.get(id);
-    let of_stack = move |stack: &Name| {
-        let mut named = named.into_iter().flatten().filter_map(|name| state.pools.by_name.get(name));
-        named.find(|pool| pool.stack == *stack).or_else(|| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
-    };
-    state.licensing.stacks.keys().filter_map(of_stack)
+/// Returns a slave's pool in each stack, whether it has reported or not.
+pub fn pools_of<'a>(state: &'a State, id: &str) -> impl Iterator<Item = &'a Pool> {
+    state.licensing.stacks.keys().filter_map(move |stack| placement::pool_in(state, stack, id))
 }
 
 fn used_by_pool(state: &State, slave: &Slave) -> InlineVec<(Name, u64)> {

@@ -8,6 +8,7 @@ use crate::domain::name::{Name, from_hex};
 use crate::domain::pool::PoolUid;
 use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::event::SeatEvent;
+use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
 
@@ -17,6 +18,8 @@ pub struct Subject {
     name: Name,
     /// The name in the spelling that the cluster uses for the slave.
     slave: Name,
+    /// True for a pattern or a slave that has reported. Other objects must not match the patterns of pools.
+    is_slave: bool,
     /// The name as the number of a session.
     session: Option<u64>,
     node: Option<u64>,
@@ -31,9 +34,11 @@ impl Subject {
         let labelled = state.licensing.licenses.values().filter(|license| license.label == name);
         let node = state.nodes.by_id.iter().rev().find(|(_, node)| node.address.name == name).map(|(id, _)| *id);
         let (id, labelled_slave) = (known_as(state, name), || state.slaves.values().find(|slave| slave.label == name));
+        let slave = state.slaves.get(&id).or_else(labelled_slave);
         Subject {
             name: name.into(),
-            slave: state.slaves.get(&id).or_else(labelled_slave).map_or_else(|| id.clone(), |slave| slave.id.clone()),
+            is_slave: slave.is_some() || id.ends_with('*'),
+            slave: slave.map_or_else(|| id.clone(), |slave| slave.id.clone()),
             session: name.parse().ok(),
             node,
             licenses: labelled.map(|license| license.id).chain(from_hex(name)).collect(),
@@ -110,8 +115,11 @@ impl Subject {
             | Event::LicenseExpired { license }
             | Event::LicenseRevoked { license, .. } => self.licenses.contains(license),
             Event::PoolCreated { name, members, .. } | Event::PoolEdited { name, members, .. } => {
-                self.is(name) || members.named.contains(&self.slave)
+                self.is(name)
+                    || members.named.contains(&self.slave)
+                    || (self.is_slave && members.named.iter().any(|member| pattern::matches(member, &self.slave)))
             }
+            Event::PoolOwnerSet { pool, owner } => self.is(pool) || owner.as_ref().is_some_and(|owner| self.is(owner)),
             Event::ReportCounted(report) => self.is_in_report(&report.slave, report.pool, &report.stack),
             Event::DayClosed(closed) => {
                 let pools = self.pools.iter().filter_map(|uid| closed.totals.pools.get(uid));

@@ -7,7 +7,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 68;
+pub(crate) const EVENTS: usize = 69;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -24,6 +24,7 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::GroupActivated { .. } => "GroupActivated",
         Event::PoolCreated { .. } => "PoolCreated",
         Event::PoolEdited { .. } => "PoolEdited",
+        Event::PoolOwnerSet { .. } => "PoolOwnerSet",
         Event::PoolDeleted { .. } => "PoolDeleted",
         Event::ReportCounted(_) => "ReportJudged",
         Event::DayClosed(_) => "DayClosed",

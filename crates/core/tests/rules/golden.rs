@@ -23,7 +23,7 @@ use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name, Set, hex};
 use quartermaster_core::domain::pool::MoveSlaves;
-use quartermaster_core::domain::pool::{Members, Quota};
+use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::record::{Outcome, RECORD_FORMAT, Record};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
@@ -123,6 +123,7 @@ fn events() -> Vec<Event> {
             fixed: false,
         },
         Event::PoolEdited { name: "p".into(), quota: Quota::Bytes(300), members, description: "d".into() },
+        Event::PoolOwnerSet { pool: "p".into(), owner: Some("team".into()) },
         Event::PoolDeleted { name: "p".into() },
         Event::ReportCounted(counted(ReportStatus::Accepted)),
         Event::ReportCounted(counted(ReportStatus::Duplicate)),
@@ -323,7 +324,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 3] {
+fn batches() -> [(&'static str, Vec<u8>); 4] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -334,8 +335,18 @@ fn batches() -> [(&'static str, Vec<u8>); 3] {
         reading: source_reading(7),
     };
     let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
-    [batch(first.into()), batch([conditional.into(), vec![moving]].concat()), batch(sources.into())]
-        .map(|bytes| ("Batch", bytes.to_vec()))
+    let (pool, stack, description) = ("web".into(), "enterprise".into(), "d".into());
+    let create = CreatePool { pool, stack, quota: Quota::Max, members: Members::default(), description };
+    let edit = EditPool { pool: "web".into(), quota: None, members: None, append: false, description: None };
+    let owned =
+        [Command::CreateOwnedPool { create, owner: "team".into() }, Command::EditOwnedPool { edit, owner: None }];
+    [
+        batch(first.into()),
+        batch([conditional.into(), vec![moving]].concat()),
+        batch(sources.into()),
+        batch(owned.into()),
+    ]
+    .map(|bytes| ("Batch", bytes.to_vec()))
 }
 
 fn conditional(condition: Condition, command: Command) -> Command {

@@ -64,6 +64,8 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
         | Command::ActivateGroup { .. }
         | Command::CreatePool(_)
         | Command::EditPool(_)
+        | Command::CreateOwnedPool { .. }
+        | Command::EditOwnedPool { .. }
         | Command::MoveSlaves(_)
         | Command::Source(_)
         | Command::DeletePool { .. } => true,

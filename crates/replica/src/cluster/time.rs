@@ -24,6 +24,13 @@ impl Replica {
         self.clock().is_some_and(|clock| clock.has_passed(moment))
     }
 
+    /// Returns this node's estimate of the current cluster time, or `None` if it has no clock. The state only has the
+    /// time of the last record, which can be long ago in an idle cluster.
+    #[must_use]
+    pub fn now(&self) -> Option<Moment> {
+        self.clock().map(Clock::now)
+    }
+
     fn clock(&self) -> Option<&Clock> {
         match self {
             Replica::InMemory(_) => None,

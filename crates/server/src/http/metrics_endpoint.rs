@@ -268,6 +268,11 @@ fn volumes(text: &mut Exposition, state: &State) {
     text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
     text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
     let views: Vec<PoolView<'_>> = pools::pools(state).take(MAX_SERIES).collect();
+    let info = views.iter().map(|PoolView { pool, .. }| {
+        let owner = state.pools.owners.get(&pool.name).map_or("", Name::as_str);
+        (vec![pool.stack.as_str(), pool.name.as_str(), owner], value(1))
+    });
+    text.gauge(metrics::POOL_INFO, info);
     let mut each = |name: &str, number: &dyn Fn(&PoolView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.pool.stack, &view.pool.name], value(number(view)))));
     };

@@ -44,6 +44,8 @@ pub enum Who {
 
 pub const USERS: [&str; 3] = ["ann", "bob", "cid"];
 const SLAVES: [&str; 5] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4"];
+/// Slaves, and patterns that overlap with them and with each other.
+const MEMBERS: [&str; 9] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4", "A*", "AA-*", "AA-9*", "B*"];
 const POOLS: [&str; 4] = ["auto_generated_pool_enterprise", "auto_generated_pool_free", "web", "db"];
 
 fn name(names: &'static [&'static str]) -> impl Strategy<Value = Name> {
@@ -51,7 +53,7 @@ fn name(names: &'static [&'static str]) -> impl Strategy<Value = Name> {
 }
 
 fn members() -> impl Strategy<Value = Members> {
-    (any::<bool>(), vec(name(&SLAVES), 0..3))
+    (any::<bool>(), vec(name(&MEMBERS), 0..3))
         .prop_map(|(all, named)| Members { all, named: named.into_iter().collect() })
 }
 
@@ -142,7 +144,7 @@ fn account() -> impl Strategy<Value = UserCommand> {
     let teams = || prop::sample::select(vec!["team", "crew"]).prop_map(Name::from);
     let hash = || any::<u8>().prop_map(|byte| [byte; 32]);
     prop_oneof![
-        (users(), roles(), prop::option::of(name(&SLAVES))).prop_map(|(name, roles, slave)| UserCommand::CreateUser {
+        (users(), roles(), prop::option::of(name(&MEMBERS))).prop_map(|(name, roles, slave)| UserCommand::CreateUser {
             name,
             password: "$p".into(),
             roles,

@@ -14,6 +14,7 @@ use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern::Patterns;
 use quartermaster_core::domain::slave::{MAX_MISSING_RANGES, MAX_OPEN_EPOCHS};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::day;
@@ -109,6 +110,7 @@ fn pools(state: &State) {
     }
     assert_eq!(state.pools.names.len(), state.pools.by_name.len());
     assert_eq!(state.pools.catch_all.len(), all.len());
+    assert_eq!(state.pools.patterns, Patterns::of(&state.pools.by_slave));
     assert_eq!(state.pools.by_slave.values().map(|pools| pools.len()).sum::<usize>(), named.len());
 }
 

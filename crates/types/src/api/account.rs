@@ -40,11 +40,14 @@ pub struct Identity {
     pub groups: Vec<String>,
     /// The combined rights of the user's roles and groups.
     pub rights: Vec<String>,
-    /// The only slave that the user may report usage for; null if the user is not restricted to a slave.
+    /// The slave or slave pattern that the user may report usage for; null if there is no such restriction.
     pub slave: Option<String>,
     /// The only source that the user may report on; absent if the user is not restricted to a source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// The pools that the user's groups own; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<String>,
     /// Notices from licenses, to be shown to users at login.
     pub notices: Vec<String>,
 }
@@ -62,11 +65,15 @@ pub struct User {
     pub groups: Vec<String>,
     /// True if the account is disabled.
     pub disabled: bool,
-    /// The only slave that the user may report usage for; null if the user is not restricted to a slave.
+    /// The slave or slave pattern that the user may report usage for; null if there is no such restriction.
     pub slave: Option<String>,
     /// The only source that the user may report on; absent if the user is not restricted to a source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// True if `slave` ends in `*` but is not a pattern, because it was entered before the cluster was upgraded to 0.4;
+    /// absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub literal_slave: bool,
     /// The time at which the user was created.
     pub created: Timestamp,
     /// The addresses from which the user is locked out after too many failed logins, up to 100; absent if there are

@@ -86,6 +86,8 @@ events! {
     }
     /// A pool was changed. The event contains its new configuration.
     PoolEdited { pool: String, quota_bytes: Option<u64>, slaves: Vec<String>, description: String }
+    /// The user group that owns a pool was set or removed.
+    PoolOwnerSet { pool: String, owner: Option<String> }
     /// A pool was deleted.
     PoolDeleted { pool: String }
     /// A usage report was either counted or rejected.

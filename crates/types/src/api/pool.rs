@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Timestamp};
+use super::{Date, QuotaState, Timestamp};
 
 /// A pool, which assigns part of a stack's volume to a set of slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,8 +24,19 @@ pub struct Pool {
     pub effective_quota_bytes: u64,
     /// Bytes used on the current license day.
     pub used_bytes: u64,
-    /// The GUIDs of the pool's slaves. `*` matches every slave that no other pool of the stack lists.
+    /// How today's usage compares with the effective quota: `ok`, `near` or `over`. Not reported before version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<QuotaState>,
+    /// The GUIDs of the pool's slaves, and patterns such as `web-*`. `*` matches every slave that no other pool of the
+    /// stack matches.
     pub slaves: Vec<String>,
+    /// The entries of `slaves` that end in `*` but are not patterns, because they were entered before the cluster was
+    /// upgraded to 0.4. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub literal_slaves: Vec<String>,
+    /// The user group whose members can see the pool and its slaves without the `view` right. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
     /// Bytes used on the current day, by slave. If there are more than 10,000 slaves, use `slaves_after` to get further
     /// pages. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]

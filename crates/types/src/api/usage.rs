@@ -36,9 +36,15 @@ pub struct UsageDay {
     pub closed: bool,
     /// Total bytes used, or the total of one pool if the request specifies `pool`.
     pub bytes: u64,
+    /// The pool's quota, if the request specifies `pool` and that pool had usage on the day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
+    /// True if that pool exceeded its quota. Present whenever `quota_bytes` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub over: Option<bool>,
     /// Bytes used by slaves outside any pool.
     pub unpooled_bytes: u64,
-    /// Number of reports that were counted, across all pools.
+    /// Number of reports that were counted, across all pools; 0 for a caller who can see only the pools they own.
     pub reports: u64,
     /// The usage for each value of the dimension, largest first.
     pub rows: Vec<UsageRow>,
@@ -129,6 +135,12 @@ pub struct UsageTop {
     pub by: String,
     /// Total bytes used on the day, or the total of one pool if the request specifies `pool`.
     pub bytes: u64,
+    /// The pool's quota, if the request specifies `pool` and that pool had usage on the day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
+    /// True if that pool exceeded its quota. Present whenever `quota_bytes` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub over: Option<bool>,
     /// The first day from which the history for this dimension is complete.
     pub kept_from: Date,
     /// The top consumers, largest first.

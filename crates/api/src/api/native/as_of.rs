@@ -1,6 +1,7 @@
 //! As-of queries (`?at=`). The caller is authorized against the current state, and the handler gets the historical one.
 
 use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::as_of::{AsOfError, Query, Scope, When};
 use quartermaster_replica::{View, Zone};
@@ -50,6 +51,10 @@ pub(super) fn is_supported(route: &Route) -> bool {
 pub(super) async fn respond(call: &mut Call) -> Result {
     if !is_supported(call.route) {
         return Err(bad("not supported for writes, backups or signed files"));
+    }
+    // A pool may have had other owners and slaves in the past, so owning it today is not enough.
+    if call.route.is_for_owners {
+        call.caller().must(Right::View)?;
     }
     let today = call.view();
     let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;

@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, seat_proof,
-    session, settings, slave, source, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, openapi, pool, seat,
+    seat_proof, session, settings, slave, source, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -188,6 +188,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::Stack>()),
     sync_route("GET", "/api/v1/pools", VIEW, pool::list)
         .operation("listPools", "List pools")
+        .for_owners()
         .response(page::<schema::Pool>())
         .query(&["limit", "after", "all", "stack", "search", "sort"]),
     async_route("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
@@ -198,6 +199,7 @@ pub static ROUTES: &[Route] = &[
         .statuses(CREATED),
     sync_route("GET", "/api/v1/pools/{name}", VIEW, pool::get)
         .operation("getPool", "Show a pool and today's usage by slave")
+        .for_owners()
         .versioned()
         .response(one::<schema::Pool>())
         .query(&["slaves_after"])
@@ -220,10 +222,12 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::Pool>()),
     sync_route("GET", "/api/v1/slaves", VIEW, slave::list)
         .operation("listSlaves", "List slaves")
+        .for_owners()
         .response(page::<schema::Slave>())
         .query(&["limit", "after", "all", "pool", "state", "search", "name", "sort"]),
     sync_route("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
+        .for_owners()
         .versioned()
         .response(one::<schema::Slave>())
         .quick(),
@@ -269,12 +273,19 @@ pub static ROUTES: &[Route] = &[
         .response(one_or_lines::<schema::UsageAnswer>())
         .quick()
         .long(),
+    async_route("POST", "/api/v1/headroom", REPORT_USAGE, |call| Box::pin(headroom::get(call)))
+        .operation("getHeadroom", "Show the pools that your slaves are counted in, with today's usage and quotas")
+        .read_only()
+        .request(one::<schema::HeadroomQuery>())
+        .response(one::<schema::Headroom>()),
     sync_route("GET", "/api/v1/usage/days", VIEW, history::days)
         .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
+        .for_owners()
         .response(one::<schema::UsageHistory>())
         .query(&["from", "to", "by", "limit", "name", "pool"]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
         .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
+        .for_owners()
         .response(one::<schema::UsageTop>())
         .query(&["by", "day", "limit", "pool"]),
     sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
@@ -282,6 +293,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::UsageHours>()),
     sync_route("GET", "/api/v1/usage/changes", VIEW, history::changes)
         .operation("usageChanges", "Show the largest changes in a day's usage compared with a week earlier")
+        .for_owners()
         .response(one::<schema::UsageChanges>())
         .query(&["by", "day", "limit", "pool"]),
     sync_route("GET", "/api/v1/attention", VIEW, attention::get)

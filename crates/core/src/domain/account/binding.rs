@@ -4,25 +4,42 @@
 //! |---|---|---|
 //! | nothing | any slave | any source |
 //! | a slave | that slave | the source of the same name, as in version 0.3 |
+//! | a slave pattern | the slaves that match it | no source |
 //! | a source | no slave | that source |
-//! | both | that slave | that source |
+//! | both | that slave, or those that match the pattern | that source |
 
 use crate::domain::event::Event;
 use crate::domain::name::{Name, SlaveId, check_new_name};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::slave::pattern;
+use crate::domain::slave::spelling::is_same;
 use crate::domain::state::State;
 
-/// Returns the only source that an account may report on, or `None` if it may report on any.
+/// Returns the only source that an account may report on, or `None` if it may report on any. A stored pattern is
+/// not the name of any source.
 #[must_use]
 pub fn own_source<'a>(state: &'a State, user: &str) -> Option<&'a Name> {
     state.accounts.sources.get(user).or_else(|| state.accounts.users.get(user)?.slave.as_ref())
 }
 
-/// Returns the only slave that an account may report for, or `None` if it is unrestricted. If the account may not
-/// report for any slave, returns an empty GUID, which matches no slave.
-pub(in crate::domain) fn own_slave(state: &State, user: &str) -> Option<SlaveId> {
+/// Returns the slave or [pattern] that an account may report for, or `None` if it is unrestricted. If the account may
+/// not report for any slave, returns an empty GUID, which matches no slave.
+#[must_use]
+pub fn own_slave(state: &State, user: &str) -> Option<SlaveId> {
     let slave = state.accounts.users.get(user)?.slave.clone();
     slave.or_else(|| state.accounts.sources.contains_key(user).then(SlaveId::default))
+}
+
+/// Returns true if an account with this [`own_slave`] may report for `slave`.
+#[must_use]
+pub fn allows(state: &State, own: &str, slave: &str) -> bool {
+    pattern::matches(own, slave) || (state.rules.normalizes_guids() && is_same(own, slave))
+}
+
+/// Returns true if an account with this [`own_slave`] can report for more than one slave.
+pub(in crate::domain) fn is_fleet(own: Option<&SlaveId>) -> bool {
+    own.is_none_or(|own| pattern::prefix(own).is_some())
 }
 
 /// Returns true if an account is bound to a slave or a source.

@@ -24,7 +24,7 @@ use super::event::Event;
 use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::rules::Rules;
-use super::slave::spelling::known_as;
+use super::slave::pattern;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
@@ -163,8 +163,7 @@ fn create_user(
     }
     check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     check_roles(state, intent, roles)?;
-    let slave = slave.map(|slave| known_as(state, slave));
-    check_slave(slave.as_ref())?;
+    let slave = slave.map(|slave| bound_slave(state, slave)).transpose()?;
     let user = User {
         password: password.clone(),
         password_version: 1,
@@ -181,11 +180,11 @@ fn check_not_system(name: &Name) -> Result<(), Refusal> {
     if **name == *"system" { Err(Refusal::BadName { what: "user".into(), name: name.clone() }) } else { Ok(()) }
 }
 
-fn check_slave(slave: Option<&SlaveId>) -> Result<(), Refusal> {
-    match slave {
-        Some(slave) if !is_name(slave) => Err(Refusal::BadName { what: "slave".into(), name: slave.clone() }),
-        Some(_) | None => Ok(()),
-    }
+/// Returns the stored form of the slave or pattern that a user is to be bound to.
+fn bound_slave(state: &State, entered: &str) -> Result<SlaveId, Refusal> {
+    let slave = pattern::entered(state, entered)?;
+    let is_valid = state.rules.has_slave_patterns() || is_name(&slave);
+    if is_valid { Ok(slave) } else { Err(Refusal::BadName { what: "slave".into(), name: slave }) }
 }
 
 fn edit_user(
@@ -206,8 +205,7 @@ fn edit_user(
     }
     user.disabled = disabled.unwrap_or(before.disabled);
     if let Some(slave) = slave {
-        user.slave = slave.as_ref().map(|slave| known_as(state, slave));
-        check_slave(user.slave.as_ref())?;
+        user.slave = slave.as_ref().map(|slave| bound_slave(state, slave)).transpose()?;
     }
     if user == *before {
         return Ok(vec![]);

@@ -51,6 +51,8 @@ fn needs(state: &State, command: &Command) -> Needs {
         Command::ActivateGroup { .. }
         | Command::CreatePool(_)
         | Command::EditPool(_)
+        | Command::CreateOwnedPool { .. }
+        | Command::EditOwnedPool { .. }
         | Command::DeletePool { .. }
         | Command::MoveSlaves(_)
         | Command::EditSlave(_)

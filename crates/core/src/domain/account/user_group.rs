@@ -11,6 +11,7 @@ use super::{MAX_ROLES_PER_USER, MAX_USERS};
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
+use crate::domain::pool_owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{FIRST_RULES, State};
 
@@ -155,12 +156,12 @@ pub(in crate::domain) fn edit(
     Ok(events)
 }
 
-/// Deletes a group, but not its members' accounts.
+/// Deletes a group, but not its members' accounts. Its pools are left without an owner.
 pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> Result<Vec<Event>, Refusal> {
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;
     check_managed(state, name, None)?;
-    Ok(vec![Event::UserGroupDeleted { name: name.clone() }])
+    Ok(std::iter::once(Event::UserGroupDeleted { name: name.clone() }).chain(pool_owner::disown(state, name)).collect())
 }
 
 fn find_group<'a>(state: &'a State, name: &Name) -> Result<&'a UserGroup, Refusal> {

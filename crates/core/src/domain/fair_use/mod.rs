@@ -10,7 +10,7 @@ pub mod reports;
 
 use serde::{Deserialize, Serialize};
 
-use super::account::binding::is_bound;
+use super::account::binding::{is_fleet, own_slave};
 use super::account::right::has_right;
 use super::account::user::Right;
 use super::command::{Class, CommandKind, Intent};
@@ -25,12 +25,12 @@ use repeats::{RefusalCount, RefusalKey};
 /// Maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
 /// password and tokens.
 pub const MAX_AUDIT_BYTES: u64 = 16 << 20;
-/// Like [`MAX_AUDIT_BYTES`], for an account that takes seats or reports for any slave, and so may be shared by many
+/// Like [`MAX_AUDIT_BYTES`], for an account that takes seats or reports for many slaves, and so may be shared by many
 /// machines.
 pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
 /// Maximum number of bytes of records of any kind that an account adds to the journal in a day.
 pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
-/// Like [`MAX_JOURNAL_BYTES`], for an account that reports for any slave: 1 MiB for each of a million slaves.
+/// Like [`MAX_JOURNAL_BYTES`], for an account that reports for many slaves: 1 MiB for each of a million slaves.
 pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;
 
 /// A per-account limit. New variants go at the end.
@@ -141,8 +141,8 @@ impl FairUse {
     }
 }
 
-fn reports_for_any_slave(state: &State, user: &str) -> bool {
-    !is_bound(state, user) && has_right(state, user, Right::ReportUsage)
+fn reports_for_many_slaves(state: &State, user: &str) -> bool {
+    is_fleet(own_slave(state, user).as_ref()) && has_right(state, user, Right::ReportUsage)
 }
 
 /// User managers are exempt: they could simply create another account, and they must always be able to disable an
@@ -161,7 +161,7 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     if written < MAX_JOURNAL_BYTES || is_exempt(state, user) {
         return Ok(());
     }
-    let most = if reports_for_any_slave(state, user) { MAX_FLEET_JOURNAL_BYTES } else { MAX_JOURNAL_BYTES };
+    let most = if reports_for_many_slaves(state, user) { MAX_FLEET_JOURNAL_BYTES } else { MAX_JOURNAL_BYTES };
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
 }
 
@@ -182,7 +182,7 @@ pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal>
     if written < MAX_AUDIT_BYTES || is_exempt(state, user) {
         return Ok(());
     }
-    let is_shared = has_right(state, user, Right::TakeSeats) || reports_for_any_slave(state, user);
+    let is_shared = has_right(state, user, Right::TakeSeats) || reports_for_many_slaves(state, user);
     let most = if is_shared { MAX_SHARED_AUDIT_BYTES } else { MAX_AUDIT_BYTES };
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
 }

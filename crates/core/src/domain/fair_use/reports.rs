@@ -1,8 +1,8 @@
 //! Per-account limits on usage reports: bytes, report ids and new slaves.
 //!
 //! An account that is bound to a slave is subject to the per-slave limits. It has its own counters, so no other account
-//! can use up its allowance. An unbound account is subject to the same limits for each slave, and to higher limits for
-//! all of its slaves combined.
+//! can use up its allowance. An account that is unbound, or bound to a pattern, is subject to the same limits for each
+//! slave, and to higher limits for all of its slaves combined.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
 //! Slaves and their usage reports. See [`super::usage`] for how a report is counted.
 
 pub mod lookup_cache;
+pub mod pattern;
 pub(super) mod pending;
 mod slot_array;
 pub mod spelling;

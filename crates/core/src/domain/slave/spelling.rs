@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::Report;
 use crate::domain::name::{SlaveId, is_name};
-use crate::domain::pool::Members;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::usage::batch::ReportBatch;
@@ -70,11 +69,6 @@ pub fn known_as(state: &State, id: &str) -> SlaveId {
     let as_member = || std::iter::once(id).chain(usual).find(|id| state.pools.by_slave.contains_key(*id));
     let as_usual = || usual.into_iter().find(|usual| *usual == id);
     as_slave.or_else(as_member).or_else(as_usual).unwrap_or(&lower).into()
-}
-
-/// Returns the members of a pool, under the spellings by which they are known.
-pub(in crate::domain) fn members(state: &State, members: &Members) -> Members {
-    Members { all: members.all, named: members.named.iter().map(|slave| known_as(state, slave)).collect() }
 }
 
 /// Returns a batch's reports with each GUID in its known spelling, or `None` if nothing needs to change. Only slaves

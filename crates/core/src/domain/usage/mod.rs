@@ -37,7 +37,7 @@ use super::record::{Decided, Outcome};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::slave::pending::{PendingCount, PendingCounts};
-use super::slave::spelling::{is_same, respelled};
+use super::slave::spelling::respelled;
 use super::slave::table::{PREFETCHED, SlaveLookup};
 use super::slave::{
     Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
@@ -52,7 +52,7 @@ struct BatchCounter<'s, 'a> {
     state: &'s State,
     /// The pool for slaves that are not listed in any pool and do not request one, which is true of nearly all slaves.
     default_pool: Option<CountingPool<'s>>,
-    /// The only slave that the actor may report for. `None` means any.
+    /// The slave or pattern that the actor may report for. `None` means any.
     own_slave: Option<SlaveId>,
     /// Enforces the actor's fair-use limits. `None` before rules version 8.
     admission: Option<Admission<'s, 'a>>,
@@ -132,7 +132,7 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
     let mut counter = BatchCounter {
         state,
         default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
-        admission: Admission::new(state, &actor.user, own_slave.is_some(), reports.len()),
+        admission: Admission::new(state, &actor.user, !binding::is_fleet(own_slave.as_ref()), reports.len()),
         own_slave,
         pending: PendingCounts::new(reports.len()),
         many: reports.len() > 1,
@@ -194,7 +194,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         found: SlaveLookup<'_>,
         report: &ReportRef<'a>,
     ) -> Result<Option<(Day, u64)>, ReportRefusal> {
-        if self.own_slave.as_ref().is_some_and(|slave| *slave != report.slave && !self.is_same(slave, report.slave)) {
+        if self.own_slave.as_ref().is_some_and(|own| !binding::allows(self.state, own, report.slave)) {
             return Err(ReportRefusal::NotYourSlave);
         }
         check_shape(found.slave.is_some(), report)?;
@@ -213,11 +213,6 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             admission.admit(found.slave.map(Arc::as_ref), report, bytes)?;
         }
         Ok(Some((day, bytes)))
-    }
-
-    /// Returns true if two GUIDs refer to the same slave under the current rules version.
-    fn is_same(&self, one: &str, other: &str) -> bool {
-        self.state.rules.normalizes_guids() && is_same(one, other)
     }
 
     /// Returns the total bytes for a day, including those counted so far in this intent. No other sum can exceed this
@@ -299,16 +294,14 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         match past.map(|uid| uid.map(|uid| (uid, late::pool_on(state, uid, day)))) {
             Some(None) => None,
             Some(Some((uid, Some(past)))) => Some(CountingPool::new(state, uid, &past.stack)),
-            Some(Some((_, None))) | None if self.uses_default_pool(report) => self.default_pool,
-            Some(Some((_, None))) | None => {
-                placement::pool_of(state, report.slave, &report.pool).map(|pool| CountingPool::of_pool(state, pool))
+            Some(Some((_, None))) | None if state.pools.by_slave.is_empty() && report.pool.is_empty() => {
+                self.default_pool
             }
+            Some(Some((_, None))) | None => match placement::chosen_pool(state, report.slave, &report.pool) {
+                Some(pool) => Some(CountingPool::of_pool(state, pool)),
+                None => self.default_pool,
+            },
         }
-    }
-
-    /// Returns true if the slave is not listed in any pool and does not request one.
-    fn uses_default_pool(&self, report: &ReportRef<'_>) -> bool {
-        report.pool.is_empty() && !self.state.pools.by_slave.contains_key(report.slave)
     }
 
     /// Marks a report as counted, so that a duplicate later in the same intent is detected. If the slave now has too

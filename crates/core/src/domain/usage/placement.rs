@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::domain::license::MAX_WINDOW_DAYS;
-use crate::domain::name::{Map, Set, SlaveId};
+use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::slave::Placement;
 use crate::domain::slave::table::SlaveKey;
@@ -34,27 +34,47 @@ pub struct Histories {
 /// Maximum number of steps in a history. If a slave moves more often, the oldest steps are dropped.
 const MAX_STEPS: usize = 64;
 
-/// Returns the pool that a slave belongs to. A pool that lists the slave takes precedence, followed by the requested
-/// pool if it is a catch-all pool, and then by any catch-all pool. If several pools match, the one with the lowest
-/// stack id wins.
+/// Returns the pool that a slave belongs to. A pool that lists the slave's GUID takes precedence, followed by the pool
+/// with the longest matching pattern, the requested pool if it is a catch-all pool, and then any catch-all pool. Among
+/// equal matches, the pool with the lowest stack id wins.
 #[must_use]
 pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
-    let in_group = |pool: &&Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
-    let named = state
-        .pools
-        .by_slave
-        .get(slave)
-        .into_iter()
-        .flatten()
-        .filter_map(|name| state.pools.by_name.get(name))
-        .filter(in_group);
-    named
-        .min_by(|a, b| a.stack.cmp(&b.stack))
-        .or_else(|| {
-            let requested_pool = if requested.is_empty() { None } else { state.pools.by_name.get(requested) };
-            requested_pool.filter(|pool| pool.members.all).filter(in_group)
-        })
-        .or_else(|| pool_for_all(state))
+    chosen_pool(state, slave, requested).or_else(|| pool_for_all(state))
+}
+
+/// Like [`pool_of`], but returns `None` instead of falling back to [`pool_for_all`].
+pub(super) fn chosen_pool<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
+    let named = state.pools.by_slave.get(slave).and_then(|pools| first_active(state, pools));
+    named.or_else(|| pool_by_pattern(state, slave)).or_else(|| {
+        let requested_pool = if requested.is_empty() { None } else { state.pools.by_name.get(requested) };
+        requested_pool.filter(|pool| pool.members.all && is_active(state, pool))
+    })
+}
+
+/// Returns the pool of the active group that has the longest pattern that matches a name.
+#[must_use]
+pub fn pool_by_pattern<'a>(state: &'a State, name: &str) -> Option<&'a Pool> {
+    if state.pools.patterns.is_empty() {
+        return None;
+    }
+    state.pools.patterns.matching(name).find_map(|pools| first_active(state, pools))
+}
+
+/// Returns a slave's pool within one stack, which does not need to be active.
+#[must_use]
+pub fn pool_in<'a>(state: &'a State, stack: &str, slave: &str) -> Option<&'a Pool> {
+    let listing = state.pools.by_slave.get(slave).into_iter().chain(state.pools.patterns.matching(slave)).flatten();
+    let listed = listing.filter_map(|name| state.pools.by_name.get(name)).find(|pool| pool.stack == stack);
+    listed.or_else(|| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
+}
+
+fn first_active<'a>(state: &'a State, names: &Set<Name>) -> Option<&'a Pool> {
+    let pools = names.iter().filter_map(|name| state.pools.by_name.get(name));
+    pools.filter(|pool| is_active(state, pool)).min_by(|a, b| a.stack.cmp(&b.stack))
+}
+
+fn is_active(state: &State, pool: &Pool) -> bool {
+    state.licensing.active_stacks.binary_search(&pool.stack).is_ok()
 }
 
 /// Returns the pool for slaves that are not listed in any pool and do not request one.

@@ -37,7 +37,8 @@ pub struct Replayed {
     pub meters: BTreeMap<Meter, Vec<OverDay>>,
     /// The additional bytes that would not have been in any pool.
     pub unpooled_bytes: u64,
-    /// Days whose bytes are not known by slave. These stay in the pool that they were counted in, if it remains.
+    /// Days whose bytes are not known by slave. These stay in the pool that they were counted in, or in a later pool
+    /// of the same name.
     pub days_without_slaves: u32,
 }
 
@@ -58,17 +59,13 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> R
         let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
         changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        days.push((day, totals, new.bytes));
+        days.push((day, over_on(before, &totals), new.bytes));
     }
     for index in changed {
         let meter = meters[index];
-        let over = days.iter().filter_map(|(day, totals, bytes)| {
-            let really = match meter {
-                Meter::Stack(stack) => totals.stacks.get(stack),
-                Meter::Pool(pool) => after.pools.by_name.get(pool).and_then(|pool| totals.pools.get(&pool.uid)),
-            };
+        let over = days.iter().filter_map(|(day, really_over, bytes)| {
             let used = DayUse { used_bytes: bytes[index], quota_bytes: quotas[meter] };
-            let was_over = really.is_some_and(|used| used.is_over());
+            let was_over = really_over.contains(meter);
             (was_over || used.is_over()).then_some(OverDay { day: *day, used, was_over })
         });
         replayed.meters.insert(meter.clone(), over.collect());
@@ -85,6 +82,18 @@ pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
     let more = (stack.max_violations as usize).checked_sub(1)?;
     let mut runs = warned.iter().zip(warned.iter().skip(more));
     runs.find(|(first, last)| last.0 - first.0 < stack.window_days).map(|(_, last)| *last)
+}
+
+/// Returns the stacks and pools that were over their quota on a day. A pool is identified by its name, as in the usage
+/// history, so it includes deleted pools of that name.
+fn over_on(state: &State, totals: &DayTotals) -> BTreeSet<Meter> {
+    let stacks = totals.stacks.iter().filter(|(_, used)| used.is_over()).map(|(stack, _)| Meter::Stack(stack.clone()));
+    let pools = totals.pools.iter().filter(|(_, used)| used.is_over()).filter_map(|(uid, _)| name_of(state, *uid));
+    stacks.chain(pools.cloned().map(Meter::Pool)).collect()
+}
+
+fn name_of(state: &State, pool: PoolUid) -> Option<&Name> {
+    state.pools.histories.get(&pool).map(|history| &history.name)
 }
 
 fn quotas_of(state: &State) -> BTreeMap<Meter, u64> {
@@ -108,7 +117,7 @@ impl Source<'_> {
         match self {
             Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
             Source::Pool(uid) => {
-                let pool = state.pools.names.get(&uid).and_then(|name| state.pools.by_name.get(name));
+                let pool = name_of(state, uid).and_then(|name| state.pools.by_name.get(name));
                 pool.filter(|pool| state.licensing.active_stacks.contains(&pool.stack)).or_else(|| pool_for_all(state))
             }
             Source::Unpooled => pool_for_all(state),

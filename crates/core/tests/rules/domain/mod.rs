@@ -4,6 +4,7 @@ mod holds;
 mod name;
 mod sequence;
 mod slave_cache;
+mod slave_patterns;
 mod slave_spelling;
 mod slave_table;
 mod time;

@@ -60,7 +60,7 @@ pub struct NewUser {
     /// The roles to assign to the user.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub roles: Vec<String>,
-    /// Restricts the user to reporting usage for this slave.
+    /// Restricts the user to reporting usage for this slave, or for those that match a pattern.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slave: Option<String>,
     /// Restricts the user to reporting on this source. Unless `slave` is also set, the user cannot report usage.
@@ -88,7 +88,7 @@ pub struct UserChanges {
     /// True to disable the account, false to enable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// Restricts the user to reporting usage for this slave. Null removes the restriction.
+    /// Restricts the user to reporting usage for this slave, or for those that match a pattern. Null removes the restriction.
     #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(value_type = Option<String>))]
     pub slave: Option<Option<String>>,

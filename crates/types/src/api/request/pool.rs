@@ -34,19 +34,30 @@ pub struct NewPool {
     pub stack: String,
     /// The daily quota: `"MAX"`, a number of bytes, or a size such as `"50MB"`.
     pub quota: QuotaWord,
-    /// The GUIDs of the pool's slaves. `"*"` matches every slave that no other pool of the stack lists.
+    /// The GUIDs of the pool's slaves, and patterns such as `"web-*"`. `"*"` matches every slave that no other pool of
+    /// the stack matches.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub slaves: Vec<String>,
     /// A free-form description.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub description: String,
+    /// The user group that owns the pool.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 impl NewPool {
     /// Creates the request body with its optional fields unset.
     #[must_use]
     pub fn new(name: impl Into<String>, stack: impl Into<String>, quota: QuotaWord) -> NewPool {
-        NewPool { name: name.into(), stack: stack.into(), quota, slaves: Vec::new(), description: String::new() }
+        NewPool {
+            name: name.into(),
+            stack: stack.into(),
+            quota,
+            slaves: Vec::new(),
+            description: String::new(),
+            owner: None,
+        }
     }
 }
 
@@ -59,7 +70,7 @@ pub struct PoolChanges {
     /// The daily quota.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<QuotaWord>,
-    /// The GUIDs of the pool's slaves, or `"*"`.
+    /// The GUIDs of the pool's slaves, patterns such as `"web-*"`, or `"*"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slaves: Option<Vec<String>>,
     /// If true, `slaves` is added to the pool's current slaves instead of replacing them.
@@ -68,6 +79,9 @@ pub struct PoolChanges {
     /// A free-form description.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
+    /// The user group that owns the pool, or null to remove the owner.
+    #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Option<String>>,
 }
 
 /// A request to move slaves into a pool.
@@ -76,7 +90,7 @@ pub struct PoolChanges {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct MovedSlaves {
-    /// The GUIDs of the slaves. Each slave must have reported usage or be listed in a pool.
+    /// The GUIDs of the slaves, or patterns. Each must match a slave that has reported usage, or be listed in a pool.
     pub slaves: Vec<String>,
 }
 

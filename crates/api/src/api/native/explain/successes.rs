@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::Fill as _;
 use super::{Explanation, MAX_ROWS, Subject, Whose, rules, tables, volume};
-use crate::api::native::journal_view::{members, pool_name, report_status};
+use crate::api::native::journal_view::{pool_name, report_status};
 
 /// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
 pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {
@@ -52,7 +52,9 @@ pub(super) fn of_event(event: &Event) -> Vec<Subject> {
         Event::WarningsReset { stack, .. } => vec![Subject::Stack(stack.clone())],
         Event::GroupActivated { .. } => vec![Subject::Stacks],
         Event::PoolCreated { name, stack, .. } => vec![Subject::Pool(name.clone()), Subject::Stack(stack.clone())],
-        Event::PoolEdited { name, .. } | Event::PoolDeleted { name } => vec![Subject::Pool(name.clone())],
+        Event::PoolEdited { name, .. } | Event::PoolOwnerSet { pool: name, .. } | Event::PoolDeleted { name } => {
+            vec![Subject::Pool(name.clone())]
+        }
         Event::ReportCounted(report) => {
             let stack = report.pool.map(|_| Subject::Stack(report.stack.clone()));
             stack.into_iter().chain([Subject::Slave(report.slave.clone())]).collect()
@@ -137,7 +139,7 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
 /// The slaves that a pool names in only one of two states.
 fn moved_slaves(explanation: &mut Explanation, pool: &Name, states: [&State; 2]) {
     let [before, after] = states.map(|state| {
-        state.pools.by_name.get(pool).map(|pool| members(&pool.members).into_iter().collect()).unwrap_or_default()
+        state.pools.by_name.get(pool).map(|pool| pool.members.written().into_iter().collect()).unwrap_or_default()
     });
     let mut list = |table, these: &BTreeSet<String>, others| {
         let row = |slave: &String| json!({"slave": slave, "label": slaves::label(states[1], slave), "pool": pool});

@@ -5,7 +5,9 @@ use quartermaster_core::domain::account::user::{Credential, Right, Role, Token, 
 use quartermaster_core::domain::account::{license, token_use};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::pool_owner;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::Object;
@@ -127,8 +129,9 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
         roles,
         groups: groups_of(&call.view().state, &caller.actor.user),
         rights: caller.rights.iter().map(|right| right.name().into()).collect(),
-        slave: caller.slave.as_ref().map(ToString::to_string),
+        slave: caller.slave.as_deref().map(pattern::written),
         source: call.view().state.accounts.sources.get(&caller.actor.user).map(ToString::to_string),
+        pools: pool_owner::owned_by(&call.view().state, &caller.actor.user).map(ToString::to_string).collect(),
         notices: login_notices(&call.view().state),
     });
     Ok(with_cluster(response, &call.head, &call.view().state))
@@ -140,7 +143,8 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         roles: name_list(&user.roles),
         groups: groups_of(state, name),
         disabled: user.disabled,
-        slave: user.slave.as_ref().map(ToString::to_string),
+        slave: user.slave.as_deref().map(pattern::written),
+        literal_slave: user.slave.as_deref().is_some_and(pattern::is_literal),
         source: state.accounts.sources.get(name).map(ToString::to_string),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),

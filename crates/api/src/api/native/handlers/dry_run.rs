@@ -12,7 +12,6 @@ use serde_json::{Map, Value, json};
 
 use super::license::standing;
 use super::{Call, Result, replay};
-use crate::api::native::journal_view::members;
 use crate::api::native::schema;
 use crate::api::response::{Content, Response};
 use crate::api::submit::Preview;
@@ -72,7 +71,7 @@ fn change(Change { kind, name, license, field, before, after }: Change<'_>, from
         Some(changes::Value::Number(number)) => number.into(),
         Some(changes::Value::Flag(flag)) => flag.into(),
         Some(changes::Value::LicenseStatus(found)) => standing(found).as_str().into(),
-        Some(changes::Value::Members(slaves)) => members(slaves).into(),
+        Some(changes::Value::Members(slaves)) => slaves.written().into(),
     });
     let (kind, field, from) = (kind.into(), field.into(), from.map(Into::into));
     schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }

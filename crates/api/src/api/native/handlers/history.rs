@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::event::DayTotals;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::rules::Rules;
@@ -13,7 +15,7 @@ use quartermaster_core::projection::select::smallest;
 use quartermaster_core::projection::top;
 use quartermaster_core::projection::usage::totals_on;
 
-use super::{Call, Result, date, missing, slave};
+use super::{Call, Result, date, missing, owned, slave};
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema;
 use crate::api::response::Response;
@@ -49,7 +51,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
         to: to.into(),
         by: breakdown.by.name().into(),
         kept_from: Some(breakdown.kept_from().into()),
-        days: (from.0..=to.0).filter_map(|day| one(breakdown, Day(day), name.as_deref(), limit)).collect(),
+        days: (from.0..=to.0).filter_map(|day| one(call, breakdown, Day(day), name.as_deref(), limit)).collect(),
     }))
 }
 
@@ -84,7 +86,8 @@ pub(in crate::api::native) fn changes(call: &Call) -> Result {
 pub(in crate::api::native) fn top(call: &Call) -> Result {
     let (day, pools) = (day(call, 0)?, pools(call)?);
     let breakdown = breakdown(call, pools.as_deref())?;
-    let bytes = totals_on(breakdown.state, day).map_or(0, |totals| breakdown.bytes(&totals));
+    let totals = totals_on(breakdown.state, day).unwrap_or_default();
+    let (bytes, (quota_bytes, over)) = (breakdown.bytes(&totals), quota(call, breakdown, &totals).unzip());
     let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
         label: label(breakdown, &row.name),
         used_bytes: row.used_bytes,
@@ -97,7 +100,15 @@ pub(in crate::api::native) fn top(call: &Call) -> Result {
         name: row.name,
     });
     let (by, kept_from) = (breakdown.by.name().into(), breakdown.kept_from().into());
-    Ok(Response::ok(&schema::UsageTop { day: day.into(), by, bytes, kept_from, rows: rows.collect() }))
+    Ok(Response::ok(&schema::UsageTop {
+        day: day.into(),
+        by,
+        bytes,
+        quota_bytes,
+        over,
+        kept_from,
+        rows: rows.collect(),
+    }))
 }
 
 /// Parses the `day` parameter, which defaults to `ago` days before today.
@@ -107,10 +118,27 @@ fn day(call: &Call, ago: u32) -> Result<Day> {
     day.ok_or_else(|| bad("day", &format!("must not be later than today, {today}")))
 }
 
-/// Returns the ids of all current and former pools with the name in the `pool` parameter.
+fn pool_param(call: &Call) -> Option<&str> {
+    call.head.param("pool").filter(|name| !name.is_empty())
+}
+
+/// Returns the quota of the pool in the `pool` parameter, and whether the pool exceeded it.
+fn quota(call: &Call, breakdown: Breakdown<'_>, totals: &DayTotals) -> Option<(u64, bool)> {
+    pool_param(call).and_then(|_| breakdown.quota(totals))
+}
+
+/// Returns the ids of all current and former pools with the name in the `pool` parameter. An owner is limited to their
+/// current pools, because an earlier pool of the same name may have belonged to somebody else.
 fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
-    let Some(name) = call.head.param("pool").filter(|name| !name.is_empty()) else { return Ok(None) };
-    let state = &call.view().state;
+    let (state, name) = (&call.view().state, pool_param(call));
+    if let Some(owned) = owned::pools(call) {
+        name.iter().try_for_each(|name| owned::check(call, name))?;
+        let asked = owned.iter().filter(|pool| name.is_none_or(|name| *pool == name));
+        let mut numbers: Vec<PoolUid> = asked.filter_map(|pool| Some(state.pools.by_name.get(pool)?.uid)).collect();
+        numbers.sort_unstable();
+        return Ok(Some(numbers));
+    }
+    let Some(name) = name else { return Ok(None) };
     if !state.rules.counts_usage_by_pool() {
         return Err(needs_upgrade("usage within a pool").into());
     }
@@ -124,9 +152,13 @@ fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
 }
 
 fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdown<'a>> {
-    let by = By::parse(call.head.param("by").unwrap_or(if pools.is_some() { "slave" } else { "pool" }))
+    let names_pool = pool_param(call).is_some();
+    let by = By::parse(call.head.param("by").unwrap_or(if names_pool { "slave" } else { "pool" }))
         .ok_or_else(|| bad("by", "expected pool, stack, slave, sourcetype, host, source or index"))?;
-    if pools.is_some() && !by.is_in_pools() {
+    if by != By::Pool && !by.is_in_pools() {
+        call.caller().must(Right::View)?;
+    }
+    if names_pool && !by.is_in_pools() {
         return Err(bad("by", "within a pool, usage is available only by slave or by sourcetype"));
     }
     Ok(Breakdown { state: &call.view().state, usage: &call.view().usage, by, pools })
@@ -144,15 +176,18 @@ fn bad(name: &'static str, what: &str) -> ApiError {
     BadRequest::BadQuery { name, what: what.to_owned() }.into()
 }
 
-fn one(breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> Option<schema::UsageDay> {
+fn one(call: &Call, breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> Option<schema::UsageDay> {
     let totals = totals_on(breakdown.state, day)?;
     let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
+    let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
     Some(schema::UsageDay {
         day: day.into(),
         closed: day < breakdown.state.calendar.today,
         bytes: breakdown.bytes(&totals),
+        quota_bytes,
+        over,
         unpooled_bytes: if breakdown.pools.is_some() { 0 } else { totals.unpooled_bytes },
-        reports: totals.reports,
+        reports: if call.caller().may(Right::View) { totals.reports } else { 0 },
         rows: smallest(rows, limit).into_iter().map(|found| row(breakdown, found)).collect(),
     })
 }

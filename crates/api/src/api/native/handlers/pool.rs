@@ -1,12 +1,13 @@
 //! Handlers for pools.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::SlaveId;
+use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::pools::{self, PoolView};
@@ -14,10 +15,9 @@ use quartermaster_types::quantity;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, done, missing, slave};
+use super::{Call, Result, bad_body, done, missing, owned, slave};
 use crate::api::condition::etag;
-use crate::api::native::journal_view::members;
-use crate::api::native::schema::{self, QuotaWord};
+use crate::api::native::schema::{self, QuotaState, QuotaWord};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
@@ -27,9 +27,14 @@ const MAX_SLAVES: usize = 10_000;
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
     let (state, search) = (&call.view().state, list::search(call));
-    let total = (stack.is_none() && search.is_empty()).then(|| state.pools.by_name.len());
-    let matches =
-        move |pool: &&Pool| stack.as_deref().is_none_or(|stack| *pool.stack == *stack) && search.is_in(&pool.name);
+    let owned = owned::pools(call);
+    let count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
+    let total = (stack.is_none() && search.is_empty()).then_some(count);
+    let matches = move |pool: &&Pool| {
+        stack.as_deref().is_none_or(|stack| *pool.stack == *stack)
+            && search.is_in(&pool.name)
+            && owned.as_ref().is_none_or(|owned| owned.contains(&pool.name))
+    };
     if let Some(limit) = list::sorted(call, "fullest")? {
         let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
         let fullest = pools::views(state, pools::fullest(state, &matching, limit));
@@ -43,6 +48,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
+    owned::check(call, call.path_param(0))?;
     let after = call.head.param("slaves_after").map(list::position);
     one(&call.view().state, call.path_param(0), after.as_deref(), StatusCode::OK)
 }
@@ -70,31 +76,48 @@ fn slaves(names: &[String]) -> Members {
     Members { all: names.iter().any(|name| name == "*"), named: named.collect() }
 }
 
+/// Returns the requested change to a pool's owner. Older rules have no owners, so removing one is a no-op.
+fn owner(call: &Call, owner: Option<Option<String>>) -> Result<Option<Option<Name>>> {
+    match owner {
+        _ if call.view().state.rules.has_pool_owners() => Ok(owner.map(|owner| owner.map(Name::from))),
+        Some(Some(_)) => Err(needs_upgrade("giving a pool an owner").into()),
+        Some(None) | None => Ok(None),
+    }
+}
+
 pub(in crate::api::native) async fn create(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewPool>().await?;
     let name = request.name.trim();
-    let command = CreatePool {
+    let create = CreatePool {
         pool: name.into(),
         stack: request.stack.to_lowercase().into(),
         quota: quota(&request.quota)?,
         members: slaves(&request.slaves),
         description: request.description.into(),
     };
-    let reply = call.submit(Command::CreatePool(command), &body).await?;
+    let command = match owner(call, request.owner.map(Some))?.flatten() {
+        Some(owner) => Command::CreateOwnedPool { create, owner },
+        None => Command::CreatePool(create),
+    };
+    let reply = call.submit(command, &body).await?;
     one(&reply.view.state, name, None, StatusCode::CREATED)
 }
 
 pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::PoolChanges>().await?;
-    let command = EditPool {
+    let edit = EditPool {
         pool: name.as_str().into(),
         quota: request.quota.as_ref().map(quota).transpose()?,
         members: request.slaves.as_deref().map(slaves),
         append: request.append_slaves,
         description: request.description.map(Into::into),
     };
-    let reply = call.submit(Command::EditPool(command), &body).await?;
+    let command = match owner(call, request.owner)? {
+        Some(owner) => Command::EditOwnedPool { edit, owner },
+        None => Command::EditPool(edit),
+    };
+    let reply = call.submit(command, &body).await?;
     one(&reply.view.state, &name, None, StatusCode::OK)
 }
 
@@ -142,7 +165,10 @@ fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
         quota_bytes: view.quota_bytes,
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
-        slaves: members(&pool.members),
+        state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
+        slaves: pool.members.written(),
+        literal_slaves: pool.members.named.iter().filter(|id| pattern::is_literal(id)).map(Name::to_string).collect(),
+        owner: state.pools.owners.get(&pool.name).map(Name::to_string),
         slaves_used_bytes: None,
         slaves_next: None,
         description: pool.description.to_string(),

@@ -1,5 +1,6 @@
 //! Handlers for slaves and messages.
 
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::slave::EditSlave;
@@ -10,12 +11,13 @@ use quartermaster_core::projection::slave_search::{SlaveFilter, SlaveOrder};
 use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
 
 use super::list::{self, Rows};
-use super::{Call, PLAIN, Result, done, missing};
+use super::{Call, PLAIN, Result, done, missing, owned};
 use crate::api::condition::quoted;
 use crate::api::error::BadRequest;
 use crate::api::native::fast_json::write;
 use crate::api::native::schema;
 use crate::api::response::Response;
+use crate::auth::AuthError;
 
 /// The supported sort orders for slaves.
 pub(in crate::api::native) const ORDERS: [(&str, SlaveOrder); 4] = [
@@ -26,7 +28,11 @@ pub(in crate::api::native) const ORDERS: [(&str, SlaveOrder); 4] = [
 ];
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    one(&call.view().state, call.path_param(0))
+    let (state, id) = (&call.view().state, call.path_param(0));
+    let Some(pools) = owned::pools(call) else { return one(state, id) };
+    // The error must not reveal whether a slave exists in another pool.
+    let found = SlaveFilter { within: Some(pools), ..SlaveFilter::default() }.one(state, &known_as(state, id));
+    Ok(respond(state, found.ok_or(AuthError::Forbidden { needs: Right::View })?))
 }
 
 pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
@@ -49,9 +55,12 @@ pub(in crate::api::native) fn get_message(call: &Call) -> Result {
 
 fn one(state: &State, id: &str) -> Result {
     let found = slaves::slave(state, id).or_else(|| slaves::slave(state, &known_as(state, id)));
-    let slave = found.ok_or_else(|| missing("slave", id))?;
-    let etag = slave.slave.version(state).map(quoted);
-    Ok(write::slave_reply(&self::slave(slave)).with_etag(etag.as_ref()))
+    Ok(respond(state, found.ok_or_else(|| missing("slave", id))?))
+}
+
+fn respond(state: &State, view: SlaveView<'_>) -> Response {
+    let etag = view.slave.version(state).map(quoted);
+    write::slave_reply(&slave(view)).with_etag(etag.as_ref())
 }
 
 /// A slave's label, unless that is its GUID.
@@ -64,7 +73,9 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     let state = &call.view().state;
     let names = call.head.query.iter().filter(|(param, _)| param == "name");
     let names = names.flat_map(|(_, name)| [name.into(), known_as(state, name)]).collect();
-    let filter = SlaveFilter { pool: param("pool"), status: param("state"), search: list::search(call), names };
+    let (pool, within) = (param("pool"), owned::pools(call));
+    pool.iter().try_for_each(|pool| owned::check(call, pool))?;
+    let filter = SlaveFilter { pool, status: param("state"), search: list::search(call), names, within };
     if let Some(sort) = call.head.param("sort").filter(|sort| !sort.is_empty()) {
         let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
         let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
@@ -78,7 +89,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
         return Ok(list::top(first.into_iter().map(slave), total));
     }
     let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
-    let total = all.then(|| state.slaves.len());
+    let total = (all && filter.within.is_none()).then(|| state.slaves.len());
     list::response(call, total, move |view, after, limit| {
         Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
     })

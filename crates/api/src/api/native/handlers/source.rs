@@ -10,6 +10,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::source::{
     Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
 };
@@ -59,7 +60,7 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
 /// journal record every minute.
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.path_param(0)));
-    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).cloned();
+    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).map(|own| pattern::written(own));
     if other(&call.view().state).is_none() {
         return Ok(None);
     }

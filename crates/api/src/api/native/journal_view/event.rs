@@ -9,10 +9,11 @@ use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::pool::{PoolUid, Quota};
 use quartermaster_core::domain::slave::Row;
+use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::format_name;
 
-use super::{algorithm, backup, job, members, name_list, pool_name, report_status, seat, token_kind};
+use super::{algorithm, backup, job, name_list, pool_name, report_status, seat, token_kind};
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as ApiEvent, EventTerm};
@@ -51,16 +52,19 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
             number: uid,
             stack: stack.into(),
             quota_bytes: bytes(quota),
-            slaves: members(&slaves),
+            slaves: slaves.written(),
             description: description.into(),
             fixed,
         },
         Event::PoolEdited { name, quota, members: slaves, description } => ApiEvent::PoolEdited {
             pool: name.into(),
             quota_bytes: bytes(quota),
-            slaves: members(&slaves),
+            slaves: slaves.written(),
             description: description.into(),
         },
+        Event::PoolOwnerSet { pool, owner } => {
+            ApiEvent::PoolOwnerSet { pool: pool.into(), owner: owner.map(Into::into) }
+        }
         Event::PoolDeleted { name } => ApiEvent::PoolDeleted { pool: name.into() },
         Event::ReportCounted(counted) => report(counted, state),
         Event::DayClosed(closed) => ApiEvent::DayClosed {
@@ -213,7 +217,7 @@ fn account(user: User) -> schema::EventAccount {
     schema::EventAccount {
         roles: name_list(&user.roles),
         disabled: user.disabled,
-        slave: user.slave.map(Into::into),
+        slave: user.slave.as_deref().map(pattern::written),
         password_version: user.password_version,
     }
 }

@@ -13,7 +13,7 @@ use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::origin::{Origin, RefusedRequest};
-use quartermaster_core::domain::pool::{Members, PoolUid};
+use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::slave::{ReportRefusal, ReportStatus};
 use quartermaster_core::domain::state::State;
@@ -103,12 +103,6 @@ pub(super) fn backup(backup: &Backup) -> schema::Backup {
         error: (!backup.error.is_empty()).then(|| backup.error.to_string()),
         scheduled: backup.scheduled,
     }
-}
-
-/// A pool's members as the API writes them: GUIDs, and `*` for all others.
-pub(super) fn members(members: &Members) -> Vec<String> {
-    let all = members.all.then(|| "*".to_owned());
-    all.into_iter().chain(members.named.iter().map(ToString::to_string)).collect()
 }
 
 pub(super) const fn algorithm(algorithm: Algorithm) -> KeyAlgorithm {

@@ -179,8 +179,7 @@ fn of_message(message: &MessageView) -> Content {
 }
 
 fn of_pool(pool: &Pool, context: &RenderContext<'_>) -> Content {
-    let everybody = pool.members.all.then(|| Name::from("*"));
-    let members = Value::List(everybody.into_iter().chain(pool.members.named.iter().cloned()).collect());
+    let members = Value::List(pool.members.written().into_iter().map(Name::from).collect());
     let quota = match pool.quota {
         Quota::Max => Value::text("MAX"),
         Quota::Bytes(bytes) => Value::Number(bytes),

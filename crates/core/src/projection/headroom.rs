@@ -1,0 +1,62 @@
+//! What a reporter may know about the pools that its usage is counted in.
+
+use std::collections::BTreeMap;
+
+use crate::domain::account::binding;
+use crate::domain::event::DayUse;
+use crate::domain::name::{Map, Name};
+use crate::domain::pool::{self, Pool, Quota};
+use crate::domain::slave::pattern;
+use crate::domain::slave::spelling::known_as;
+use crate::domain::state::State;
+use crate::domain::usage::placement::{pool_by_pattern, pool_for_all, pool_of};
+
+/// The pools of a reporter's slaves.
+#[derive(Debug, Default)]
+pub struct Headroom<'a> {
+    /// The pool of each slave that the reporter may report for.
+    pub slaves: BTreeMap<String, Option<&'a Pool>>,
+    /// The pool of each pattern that the reporter may report for, by the pattern as users write it.
+    pub patterns: BTreeMap<String, &'a Pool>,
+    /// The slaves that the reporter may not report for.
+    pub denied: Vec<String>,
+}
+
+impl<'a> Headroom<'a> {
+    /// Returns the pools of these slaves and of all patterns, as far as the user's binding allows.
+    #[must_use]
+    pub fn of(state: &'a State, user: &str, slaves: Vec<String>) -> Headroom<'a> {
+        let own = binding::own_slave(state, user);
+        let prefix = own.as_deref().map_or(Some(""), pattern::prefix);
+        let only_slave = own.as_ref().filter(|own| prefix.is_none() && !own.is_empty());
+        let mut headroom = Headroom::default();
+        for name in slaves.into_iter().chain(only_slave.map(ToString::to_string)) {
+            let id = known_as(state, &name);
+            if own.as_ref().is_some_and(|own| !binding::allows(state, own, &id)) {
+                headroom.denied.push(name);
+                continue;
+            }
+            let requested = state.slaves.get(&id).map_or("", |slave| &slave.requested_pool);
+            headroom.slaves.insert(name, pool_of(state, &id, requested));
+        }
+        if let Some(own) = prefix {
+            let prefixes = std::iter::once(own).chain(state.pools.patterns.within(own).map(Name::as_str));
+            let pool = |prefix| pool_by_pattern(state, prefix).or_else(|| pool_for_all(state));
+            headroom.patterns = prefixes.filter_map(|prefix| Some((format!("{prefix}*"), pool(prefix)?))).collect();
+        }
+        headroom
+    }
+
+    /// Returns today's usage and quota of each pool that a slave or pattern refers to.
+    #[must_use]
+    pub fn pools(&self, state: &State) -> BTreeMap<&'a Name, DayUse> {
+        let pools = || self.slaves.values().flatten().chain(self.patterns.values()).copied();
+        // Only a `MAX` pool needs these sums, and computing them scans all pools.
+        let sized = if pools().any(|pool| pool.quota == Quota::Max) { pool::sized_sums(state) } else { Map::new() };
+        let used = |pool: &Pool| DayUse {
+            used_bytes: pool.used.on(state.calendar.today),
+            quota_bytes: pool::effective_quota(state, pool, &sized),
+        };
+        pools().map(|pool| (&pool.name, used(pool))).collect()
+    }
+}
