@@ -37,6 +37,7 @@ mod outages;
 mod output;
 mod overview;
 mod past;
+mod pools;
 mod prepared;
 mod proofs;
 mod proxy;
