@@ -35,8 +35,8 @@ QUOTA = 50_000_000
 CLOSE_AT = QUOTA * 98 // 100
 # The sum of the delays under "Overshoot" in the guide.
 DELAY_SECONDS = 26
-# Long enough for a report interval and a check.
-PATIENCE_SECONDS = 100
+# Long enough for web to get from near to closed.
+PATIENCE_SECONDS = 150
 GUIDE = (ROOT / "docs" / "budgets.md").read_text(encoding="utf-8")
 
 
@@ -289,7 +289,8 @@ def close_one_team(site: Site) -> None:
 def reopen_with_the_cluster(site: Site) -> None:
     site.pass_midnight()
     expect(site.gates("web") == ["open"] * 3 and site.routes("web") == ["store"] * 3, "web reopened at midnight")
-    expect(site.get("pools/web")["warnings"] == 0, "web got no warning")
+    pool = site.get("pools/web")
+    expect(pool["used_bytes"] < CLOSE_AT and pool["warning_count"] == 0, "the day closed without a warning for web")
 
 
 def reopen_without_the_cluster(site: Site) -> None:
