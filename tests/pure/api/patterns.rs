@@ -50,11 +50,6 @@ async fn a_pattern_belongs_to_one_pool_and_is_always_shown_as_it_was_written() {
     let other = |slave| json!({"name": "other", "stack": "enterprise", "quota": 1, "slaves": [slave]});
     let refusal = estate.ask(409, "POST pools", other("web-*")).await;
     assert_eq!(refusal["error"]["message"], "slave web-* already belongs to pool web");
-    for invalid in ["/web-", "/", "a/*", &format!("{}*", "a".repeat(100))] {
-        estate.ask(400, "POST pools", other(invalid)).await;
-        estate.ask(404, "POST pools/web/slaves", json!({"slaves": [invalid]})).await;
-        estate.ask(400, "PATCH users/agent", json!({"slave": invalid})).await;
-    }
     let splunk = "/services/licenser/pools/web?output_mode=json";
     let (_, text) = estate.cluster.ask_as("admin", "POST", splunk, "slaves=db-*,a&append_slaves=1").await;
     assert!(text.contains(r#""slaves":["a","db-*","web-*"]"#), "{text}");
@@ -62,6 +57,11 @@ async fn a_pattern_belongs_to_one_pool_and_is_always_shown_as_it_was_written() {
     for path in ["pools", "users", "journal?object=agent", "journal?object=web-*", "journal?object=db-1"] {
         let text = estate.get(path).await.to_string();
         assert!(text.contains("\"web-*\"") && !text.contains("\"/web-"), "{path}: {text}");
+    }
+    for invalid in ["/web-", "/", "a/*", &format!("{}*", "a".repeat(100))] {
+        estate.ask(400, "POST pools", other(invalid)).await;
+        estate.ask(404, "POST pools/web/slaves", json!({"slaves": [invalid]})).await;
+        estate.ask(400, "PATCH users/agent", json!({"slave": invalid})).await;
     }
 }
 
@@ -100,7 +100,7 @@ async fn names_from_before_the_upgrade_stay_literal_until_they_are_entered_again
 async fn a_user_who_is_bound_to_a_pattern_reports_on_no_source() {
     let estate = Estate::new();
     estate.reporter("agent", Some("web-*")).await;
-    let refusal = estate.ask_as("agent", 403, "POST sources/web-1/readings", json!({})).await;
+    let refusal = estate.ask_as("agent", 403, "POST sources/web-1/readings", json!({"kind": "splunk"})).await;
     assert_eq!(refusal["error"]["message"], "this user is bound to web-* and cannot report on source web-1");
 }
 
