@@ -100,7 +100,9 @@ async fn names_from_before_the_upgrade_stay_literal_until_they_are_entered_again
 async fn a_user_who_is_bound_to_a_pattern_reports_on_no_source() {
     let estate = Estate::new();
     estate.reporter("agent", Some("web-*")).await;
-    let refusal = estate.ask_as("agent", 403, "POST sources/web-1/readings", json!({"kind": "splunk"})).await;
+    let refusal = estate
+        .ask_as("agent", 403, "POST sources/web-1/readings", json!({"kind": "splunk", "problem": "timeout"}))
+        .await;
     assert_eq!(refusal["error"]["message"], "this user is bound to web-* and cannot report on source web-1");
 }
 
