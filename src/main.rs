@@ -24,7 +24,7 @@ const MANUAL: Manual = Manual {
         "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
         "kubernetes.md" "licensing.md" "monitoring.md" "operations.md" "performance.md"
         "reporting.md" "routes.md" "seats.md" "security.md" "sizing.md" "sources.md"
-        "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"
+        "statements.md" "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"
     ),
     screenshot: include_bytes!("../docs/console.png"),
 };

@@ -51,6 +51,8 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
         | Command::Whoami
         | Command::Stack(_)
         | Command::Message(_)
+        | Command::Statement(_)
+        | Command::Renewals(_)
         | Command::Cluster(Cluster::Status | Cluster::Members)
         | Command::License(License::List | License::Show { .. } | License::Text { .. })
         | Command::Key(Key::List | Key::Show { .. })

@@ -10,8 +10,8 @@ use super::Cli;
 /// The top-level commands, in the order in which `--help` lists them.
 pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Basic commands", &["login", "logout", "whoami", "context", "status", "message"]),
-    ("License commands", &["license", "key", "group", "seat", "source"]),
-    ("Usage commands", &["usage", "pool", "stack", "slave", "agent"]),
+    ("License commands", &["license", "key", "group", "seat", "source", "renewals"]),
+    ("Usage commands", &["usage", "statement", "pool", "stack", "slave", "agent"]),
     ("Access commands", &["user", "user-group", "role", "token"]),
     ("Cluster commands", &["serve", "cluster", "settings", "config", "backup", "health"]),
     ("Audit commands", &["journal", "report"]),

@@ -35,10 +35,12 @@ mod login;
 mod man;
 mod message;
 mod new_credential;
+mod period;
 mod pool;
 mod position;
 mod print;
 mod prompt;
+mod renewals;
 mod replay;
 mod report;
 mod report_file;
@@ -51,6 +53,7 @@ mod settings;
 mod slave;
 mod source;
 mod stack;
+mod statement;
 mod status;
 mod times;
 mod tips;
@@ -142,6 +145,10 @@ enum Command {
     /// Report usage and show its history
     #[command(subcommand)]
     Usage(usage::UsageCommand),
+    /// Show who used how much in a period, and split a cost among them
+    Statement(statement::StatementCommand),
+    /// Show which licenses expire soon, and how many seats and how much volume were needed
+    Renewals(renewals::RenewalsCommand),
     /// List current warnings and violations
     #[command(subcommand)]
     Message(message::MessageCommand),
@@ -382,6 +389,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Source(command) => command.run(context).await,
         Command::Seat(command) => command.run(context).await,
         Command::Usage(command) => command.run(context).await,
+        Command::Statement(command) => command.run(context).await,
+        Command::Renewals(command) => command.run(context).await,
         Command::Message(command) => command.run(context).await,
         Command::User(command) => command.run(context).await,
         Command::UserGroup(command) => command.run(context).await,

@@ -81,6 +81,7 @@ mod reads;
 mod request;
 mod seat;
 mod send;
+mod statement;
 mod tls;
 mod usage;
 
@@ -112,6 +113,7 @@ use reqwest::Url;
 use reqwest::header::HeaderValue;
 pub use seat::{Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
+pub use statement::{Period, StatementScope};
 #[doc(hidden)]
 pub use usage::Delivery;
 pub use usage::{Acknowledged, Report, ReportResult, Row};

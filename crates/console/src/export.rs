@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::api::{Api, Problem, Result, plain};
+use super::screens::{period, renewals, statement};
 use super::url::Url;
 use super::visit::Visit;
 
@@ -123,6 +124,11 @@ struct Reader {
 }
 
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
+    match file {
+        "statement.csv" => return period::export(visit, statement::request(visit)).await,
+        "renewals.csv" => return period::export(visit, renewals::request(visit)).await,
+        _list => {}
+    }
     let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;
     let (list, columns) = LISTS.into_iter().find(|(list, _)| *list == name).ok_or_else(Problem::no_page)?;
     let (kind, mut text, line): (_, _, fn(&Value, &[&str]) -> String) = match ending {

@@ -15,6 +15,7 @@ from console.browser import PHONE, WIDE, Browser, until
 from console.estate import GB, PASSWORD, Estate
 
 SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
+SCREENS += ["statement?period=this-month&cost=1200", "renewals?period=this-month&within=400"]
 LOOKS = {"light": (WIDE, "light"), "dark": (WIDE, "dark"), "phone": (PHONE, "light")}
 ODD_NAMES = ["<script>alert(1)<", "\"'><img src=x onerror=alert(1)>", "=1+1", "\u202eשלום عالم", "W" * 100]
 

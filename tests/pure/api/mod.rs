@@ -29,6 +29,7 @@ mod secrets;
 mod signed;
 mod sources;
 mod splunk;
+mod statements;
 mod tokens;
 mod top;
 mod transcripts;

@@ -88,7 +88,7 @@ async fn pass_time(pair: &mut Pair, dice: &mut Dice) -> bool {
     is_edge
 }
 
-fn report_late(pair: &mut Pair, dice: &mut Dice) {
+pub(super) fn report_late(pair: &mut Pair, dice: &mut Dice) {
     let starts = pair.model.days[pair.model.today().saturating_sub(dice.below(5) as usize)].starts;
     let time = if dice.one_in(2) { dice.near(starts) } else { starts + dice.below(DAY) };
     pair.report(dice.pick(&SLAVES), time.clamp(BEGIN, pair.model.now), 10 * (1 + dice.below(20)));
@@ -106,7 +106,7 @@ fn use_seats(pair: &mut Pair, dice: &mut Dice) {
 }
 
 /// Adds a license whose expiry is written in one of the usual ways.
-fn buy(pair: &mut Pair, dice: &mut Dice, stack: &'static str, starts: u64) {
+pub(super) fn buy(pair: &mut Pair, dice: &mut Dice, stack: &'static str, starts: u64) {
     let model = &pair.model;
     let days = starts.saturating_sub(model.now) / DAY + dice.pick(&[4, 10, 30, 45]);
     let midnight = dice.pick(&[model.midnight(days), (model.now / DAY + days) * DAY]);
@@ -120,7 +120,7 @@ fn buy(pair: &mut Pair, dice: &mut Dice, stack: &'static str, starts: u64) {
     pair.add(License { stack, amount, users, starts, expires, ..License::default() });
 }
 
-fn change_licenses(pair: &mut Pair, dice: &mut Dice) {
+pub(super) fn change_licenses(pair: &mut Pair, dice: &mut Dice) {
     let (stack, now) = (dice.pick(&[STACKS[0], STACKS[0], SEATS, SEATS, STACKS[1]]), pair.model.now);
     let all = pair.model.licenses.iter().enumerate();
     let installed: Vec<_> = all.filter(|(_, it)| it.stack == stack && it.removed.is_none()).collect();
@@ -140,7 +140,7 @@ fn change_licenses(pair: &mut Pair, dice: &mut Dice) {
     }
 }
 
-fn change_pools(pair: &mut Pair, dice: &mut Dice) {
+pub(super) fn change_pools(pair: &mut Pair, dice: &mut Dice) {
     let is_bold = dice.one_in(10);
     let pools = pair.model.existing().filter(|(_, pool)| is_bold || pool.own.is_some());
     let pools: Vec<usize> = pools.map(|(index, _)| index).collect();

@@ -4,6 +4,7 @@ mod cases;
 pub(crate) mod history;
 mod pair;
 mod reference;
+mod statements;
 pub(crate) mod true_up;
 mod views;
 

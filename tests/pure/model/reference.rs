@@ -97,6 +97,8 @@ pub(crate) struct Day {
     pub granted: u64,
     pub served: u64,
     pub denials: u64,
+    /// The total waiting time of those who were served.
+    pub waited: u64,
 }
 
 impl Day {
@@ -110,11 +112,20 @@ impl Day {
 pub(crate) struct Session {
     pub id: u64,
     pub user: &'static str,
+    asked: u64,
     pub ends: u64,
     pub waits: bool,
     pub borrowed: bool,
     /// Whether it has had a full lease after an outage, and no request since.
     is_silent: bool,
+}
+
+/// The time for which a session held its seat, or will hold it unless something changes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Holding {
+    pub user: &'static str,
+    pub from: u64,
+    pub until: u64,
 }
 
 /// Days, licenses and pools are known by their index.
@@ -128,6 +139,8 @@ pub(crate) struct Model {
     pub licenses: Vec<License>,
     pub pools: Vec<Pool>,
     pub sessions: Vec<Session>,
+    /// Every session that ever held a seat, by id.
+    pub holdings: BTreeMap<u64, Holding>,
     last_session: u64,
     /// How many seats may be borrowed.
     pub most_borrowed: usize,
@@ -151,6 +164,7 @@ impl Model {
             licenses,
             pools,
             sessions,
+            holdings: BTreeMap::new(),
             last_session: 0,
             most_borrowed: 0,
             proofs,
@@ -304,6 +318,7 @@ impl Model {
         self.sessions.push(Session {
             id: self.last_session,
             user,
+            asked: self.now,
             ends: self.now + self.lease,
             waits,
             borrowed: false,
@@ -338,6 +353,7 @@ impl Model {
     }
 
     pub(crate) fn give_back(&mut self, session: usize) {
+        self.holdings.entry(self.sessions[session].id).and_modify(|holding| holding.until = self.now);
         self.open().denials += u64::from(self.sessions.remove(session).waits);
         self.serve();
     }
@@ -348,8 +364,16 @@ impl Model {
             (self.sessions[first].waits, self.sessions[first].ends) = (false, self.now + self.lease);
             self.sessions[first].is_silent = false;
             self.open().served += 1;
+            self.open().waited += self.now - self.sessions[first].asked;
         }
         self.open().peak = self.held().max(self.open().peak);
+        self.update_holdings();
+    }
+
+    fn update_holdings(&mut self) {
+        for &Session { id, user, ends, .. } in self.sessions.iter().filter(|session| !session.waits) {
+            self.holdings.entry(id).or_insert(Holding { user, from: self.now, until: ends }).until = ends;
+        }
     }
 
     /// Lets time pass while the cluster is down. Days and borrows end all the same. Others get a full lease afterwards,
@@ -364,6 +388,7 @@ impl Model {
     }
 
     fn pass_until(&mut self, to: u64) {
+        self.update_holdings();
         loop {
             let now = to.min(self.open().ends);
             self.now = now;

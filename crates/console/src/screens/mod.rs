@@ -5,12 +5,16 @@ mod cluster;
 mod journal;
 pub(super) mod licenses;
 mod people;
+pub(super) mod period;
 mod pools;
+pub(super) mod renewals;
 mod seats;
 mod settings;
 mod sources;
+pub(super) mod statement;
 mod today;
 mod top;
+mod totals;
 mod usage;
 
 use futures_util::FutureExt as _;
@@ -21,13 +25,15 @@ use super::view::Page;
 use super::visit::Visit;
 
 /// The path below `/ui/` and the title of each screen.
-const SCREENS: [(&str, &str); 10] = [
+const SCREENS: [(&str, &str); 12] = [
     ("", "Today"),
     ("licenses", "Licenses"),
     ("pools", "Pools and slaves"),
     ("usage", "Usage"),
     ("seats", "Seats"),
     ("sources", "Sources"),
+    ("statement", "Statement"),
+    ("renewals", "Renewals"),
     ("journal", "Journal"),
     ("cluster", "Cluster"),
     ("people", "People"),
@@ -59,6 +65,8 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
         "seat-type" => seats::seat_type(visit).boxed(),
         "sources" => sources::screen(visit).boxed(),
         "source" => sources::source(visit).boxed(),
+        "statement" => statement::screen(visit).boxed(),
+        "renewals" => renewals::screen(visit).boxed(),
         "journal" => journal::screen(visit).boxed(),
         "record" => journal::record(visit).boxed(),
         "cluster" => cluster::screen(visit).boxed(),

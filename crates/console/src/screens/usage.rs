@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::api::{Date, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow};
 
-use super::{pools, top};
+use super::{pools, totals};
 use crate::api::Result;
 use crate::forms;
 use crate::url::Url;
@@ -63,7 +63,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     Ok(page
         .notice(visit.age.map(|_| open))
         .section(days.links([csv]).block(chart).blocks(forgotten(&history)))
-        .section(top::section(visit, by, pool, &history.to.to_string()).await.half())
+        .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
         .section(changes(visit, by, pool, history.to).await.half())
         .section(Section::new("Last 48 hours").block(hours(visit).await)))
 }

@@ -126,6 +126,11 @@ impl Cell {
         Cell { text, look: Look::Meter(percent.into(), Tone::Info), ..Cell::bytes(bytes) }
     }
 
+    /// Shows a text above a bar that is filled to a share in parts per million.
+    pub(crate) fn bar(text: &str, ppm: u64) -> Cell {
+        Cell { look: Look::Meter(((ppm + 5_000) / 10_000).into(), Tone::Info), ..Cell::text(text) }.amount(ppm)
+    }
+
     pub(crate) fn amount(self, amount: impl Into<i128>) -> Cell {
         Cell { amount: Some(amount.into()), ..self }
     }

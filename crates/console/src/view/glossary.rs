@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_types::api::Role;
 
-const DEFINITIONS: [(&str, &str); 19] = [
+const DEFINITIONS: &[(&str, &str)] = &[
     ("Used", "Bytes used on that day, and their share of the total."),
     ("Average", "Average daily usage over the previous 30 days. Days without data for this item are excluded."),
     ("Highest", "The highest daily usage in the previous 30 days."),
@@ -25,6 +25,13 @@ const DEFINITIONS: [(&str, &str); 19] = [
         "True denials",
         "Requests refused for lack of a seat, workers or a license, and clients that left the queue without a seat.",
     ),
+    ("Seat-hours", "The time for which seats were held. A user's time is divided equally among their groups."),
+    ("Peak day", "The volume of the day with the highest usage in the period."),
+    ("Over quota", "Days in the period on which usage exceeded that day's quota."),
+    ("Without renewal", "Compares the usage in the period with the limit that remains after the license expires."),
+    ("Median day", "Half of the days in the period had at most this volume. Idle days count as zero."),
+    ("Covers", "The share of the time for which at most this many seats were held."),
+    ("Waiting time", "The total time that checkouts spent in the queue before they got a seat."),
     ("Can lose", "How many more voters can fail before the cluster stops accepting writes."),
     ("Behind by", "The number of records by which this node is behind the most up-to-date node."),
     ("Last verified backup", "The latest backup that was read back without an error. Browser downloads do not count."),

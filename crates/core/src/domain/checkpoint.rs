@@ -12,6 +12,7 @@ use super::account::locks::Begun;
 use super::account::state::Accounts;
 use super::account::tokens::Tokens;
 use super::account::user::Token;
+use super::accounting;
 use super::cluster::backup::Backups;
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
@@ -119,6 +120,8 @@ enum Chunk {
     UserSources(Vec<(Name, Name)>),
     /// The licenses assigned to each session (since rules version 8).
     Covers(Vec<cover::Entry>),
+    /// The volume or seat time of one day (since rules version 8).
+    Accounting(accounting::Part),
 }
 
 /// Seat data without the large collections.
@@ -201,6 +204,7 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
     let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
+    let chunks = chunks.chain(state.accounting.parts().map(Chunk::Accounting));
     let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
     let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
     let chunks = chunks.chain(limit_chunks(state)).chain(end);
@@ -368,6 +372,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
         Chunk::Covers(entries) => Arc::make_mut(&mut state.seats).covers.load(entries),
+        Chunk::Accounting(part) => state.accounting.load(part),
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
         Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
@@ -457,6 +462,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::DeletedPools(_)
         | Chunk::Proofs(_)
         | Chunk::Covers(_)
+        | Chunk::Accounting(_)
         | Chunk::Outage(_)
         | Chunk::Source(..)
         | Chunk::FairUse(_)

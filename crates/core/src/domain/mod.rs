@@ -10,6 +10,7 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod account;
+pub mod accounting;
 pub mod checkpoint;
 pub mod cluster;
 pub mod command;
@@ -185,6 +186,7 @@ pub fn evolve(state: &mut State, event: &Event) {
 
 fn day_closed(state: &mut State, closed: &event::DayClosed) {
     seat::history::keep_counts(state);
+    accounting::seats::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);
     seat::day_closed(state, closed.day);
 }

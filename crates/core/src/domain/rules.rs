@@ -120,6 +120,8 @@ predicates! {
         has_covers,
         /// A borrow ends at the first license expiry that leaves too few seats or workers for it.
         checks_borrows_at_each_expiry,
+        /// Daily volume and seat time are kept for statements.
+        keeps_accounting,
         /// Each account has its own limits on shared resources, so that it cannot use them up for the others.
         has_account_limits,
         /// Frequently repeated requests are stored as bulk records instead of audit records.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::account::state::Accounts;
+use super::accounting::Accounting;
 use super::cluster::backup::Backups;
 use super::cluster::node::Nodes;
 use super::cluster::policy::{Choice, Policy};
@@ -88,6 +89,9 @@ pub struct State {
     /// Seats: types, sessions, queues.
     #[serde(skip)]
     pub seats: Arc<Seats>,
+    /// The daily figures for statements.
+    #[serde(skip)]
+    pub accounting: Accounting,
     /// Jobs on seats.
     #[serde(skip)]
     pub jobs: Arc<Jobs>,

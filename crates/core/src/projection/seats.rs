@@ -1,5 +1,6 @@
 //! Views of seat types, sessions and queues. All data in one response comes from one state.
 
+use super::statement::Period;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::rules::Rules;
@@ -91,15 +92,19 @@ pub fn reservations<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Ite
     state.seats.reservations_of(seat_type)
 }
 
-/// Statistics of a type for the days from `from` to `to`, oldest first. Days without use are left out.
-pub fn days<'a>(state: &'a State, seat_type: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
-    let seat_type = seat_type.clone();
-    let all = state.seats.days.range((from, Name::default())..).take_while(move |((day, _), _)| *day <= to);
-    all.filter(move |((_, name), _)| *name == seat_type).map(move |((day, name), statistics)| {
-        let mut statistics = *statistics;
-        if *day == state.calendar.today && state.rules.covers_last_day() {
-            statistics.count = Entitlement::today(state).seats().remove(name).unwrap_or(0);
-        }
-        (*day, statistics)
+/// Returns a type's statistics for the days of a period, oldest first. Since rules version 8, this includes the days on
+/// which the type was licensed but not used.
+pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
+    period.recent_days(state).filter_map(move |day| {
+        let active = state.seats.days.get(&(day, seat_type.clone())).copied();
+        let idle = |count| (count > 0).then_some(SeatDay { count, ..SeatDay::default() });
+        let statistics = if day == state.calendar.today && state.rules.covers_last_day() {
+            let count = Entitlement::today(state).seats().remove(seat_type).unwrap_or(0);
+            let active = active.map(|statistics| SeatDay { count, ..statistics });
+            active.or_else(|| idle(count).filter(|_| state.rules.keeps_accounting()))
+        } else {
+            active.or_else(|| idle(state.accounting.seats.on(day).last()?.types.get(seat_type)?.licensed))
+        };
+        Some((day, statistics?))
     })
 }

@@ -10,7 +10,7 @@ use crate::domain::time::{Moment, NEVER};
 pub const CURRENT_MS: u64 = 10 * 60_000;
 const DAY_MS: u64 = 86_400_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
-const RENEWAL_MS: u64 = DAY_MS;
+pub const RENEWAL_MS: u64 = DAY_MS;
 
 /// Returns true if no agent reports on the source any more.
 #[must_use]

@@ -1,5 +1,6 @@
 //! All tests of the core crate. The library has no unit tests, because they would need a second optimized build of it.
 
+mod accounting;
 mod accounts;
 mod admin_reset;
 mod batches;

@@ -17,11 +17,13 @@ mod license;
 mod outlook;
 mod pool;
 mod refusal;
+mod renewal;
 mod request;
 mod seat;
 mod seat_proof;
 mod settings;
 mod source;
+mod statement;
 mod time;
 mod usage;
 
@@ -36,12 +38,14 @@ pub use license::*;
 pub use outlook::*;
 pub use pool::*;
 pub use refusal::*;
+pub use renewal::*;
 pub use request::*;
 pub use seat::*;
 pub use seat_proof::*;
 use serde::{Deserialize, Deserializer, Serialize};
 pub use settings::*;
 pub use source::*;
+pub use statement::*;
 pub use time::*;
 pub use usage::*;
 

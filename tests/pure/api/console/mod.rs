@@ -3,6 +3,7 @@
 
 mod forms;
 mod pages;
+mod statements;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

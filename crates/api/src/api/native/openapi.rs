@@ -6,7 +6,7 @@ use utoipa::{PartialSchema as _, ToSchema as _};
 
 use super::handlers::slave::ORDERS;
 use super::routes::ROUTES;
-use super::schema::{DryRunChanges, DryRunReplay, Refusal};
+use super::schema::{DryRunChanges, DryRunReplay, PeriodPreset, Refusal};
 use crate::api::MAX_IDEMPOTENCY_KEY_BYTES;
 use crate::api::Needs;
 use crate::api::router::{Route, Schema, Shape, one};
@@ -191,7 +191,7 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listJournal", "search") => {
             ("Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.", text)
         }
-        ("usageDays" | "usageTop" | "usageChanges", "pool") => {
+        ("usageDays" | "usageTop" | "usageTotals" | "usageChanges", "pool") => {
             ("Return only this pool's usage, which can be grouped by slave or sourcetype.", text)
         }
         ("usageTop", "day") => ("The license day. Defaults to today.", kind("from")),
@@ -230,6 +230,10 @@ fn describe(name: &str) -> &'static str {
             "In a dry run, evaluate the change against this many days of past usage, such as 30d. The result is \
              returned in the `replay` field (see DryRunReplay)."
         }
+        "period" => "A period relative to today, instead of `from` and `to`.",
+        "cost" => "A total cost such as 1200.50, to split among the pools or, with `type`, among the users and groups.",
+        "within" => "List the licenses that expire within this many days. Defaults to 90.",
+        "format" => "The format of the response. Defaults to `json`.",
         "instead_of" => "In a replay, exclude the installed license with this id.",
         "person" => "List only this user's refusals. Can be repeated.",
         "anonymous" => "Count refusals without naming any users.",
@@ -242,12 +246,14 @@ fn describe(name: &str) -> &'static str {
 
 fn kind(name: &str) -> Value {
     match name {
-        "limit" | "wait_ms" | "seq" | "before" => json!({"type": "integer", "minimum": 0}),
+        "limit" | "wait_ms" | "seq" | "before" | "within" => json!({"type": "integer", "minimum": 0}),
         "all" | "explain" | "plain" => json!({"type": "boolean"}),
         "series" => json!({"type": "string", "enum": ["true", "false"]}),
         "anonymous" | "short_excerpt" => json!({"type": "boolean"}),
         "consistency" => json!({"type": "string", "enum": ["linearizable", "stale"]}),
         "by" => json!({"type": "string", "enum": ["pool", "stack", "slave", "sourcetype", "host", "source", "index"]}),
+        "period" => json!({"type": "string", "enum": PeriodPreset::WORDS}),
+        "format" => json!({"type": "string", "enum": ["json", "csv"]}),
         "from" | "to" => json!({"type": "string", "format": "date"}),
         _ => json!({"type": "string"}),
     }
@@ -293,6 +299,9 @@ fn responses(route: &Route) -> Value {
         Some(shape) => {
             let good = |says: &str| {
                 let mut response = json!({"description": says, "content": content(shape)});
+                if route.query.contains(&"format") {
+                    response["content"]["text/csv"] = json!({"schema": {"type": "string"}});
+                }
                 if route.is_versioned {
                     let says = "The object's version, for use in If-Match. Requires rules version 7.";
                     response["headers"] = json!({"ETag": {"description": says, "schema": {"type": "string"}}});

@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, seat_proof,
-    session, settings, slave, source, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, renewal, seat,
+    seat_proof, session, settings, slave, source, statement, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -277,6 +277,10 @@ pub static ROUTES: &[Route] = &[
         .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
         .response(one::<schema::UsageTop>())
         .query(&["by", "day", "limit", "pool"]),
+    sync_route("GET", "/api/v1/usage/totals", VIEW, history::totals)
+        .operation("usageTotals", "Show a period's top consumers with their total and share")
+        .response(one::<schema::UsageTotals>())
+        .query(&["from", "to", "by", "limit", "pool"]),
     sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
         .operation("usageHours", "Show the last 48 hours of usage by stack")
         .response(one::<schema::UsageHours>()),
@@ -293,6 +297,14 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "Forecast quota overruns, violations, seat shortages and license expiry")
         .response(one::<schema::Forecast>()),
+    sync_route("GET", "/api/v1/statement", VIEW, statement::get)
+        .operation("getStatement", "Show a period's volume by pool and seat time by user and group, and split a cost")
+        .response(one::<schema::Statement>())
+        .query(&["period", "from", "to", "cost", "stack", "type", "format"]),
+    sync_route("GET", "/api/v1/renewals", VIEW, renewal::get)
+        .operation("getRenewals", "Show the licenses that expire soon, and the demand for seats and volume")
+        .response(one::<schema::Renewals>())
+        .query(&["within", "period", "from", "to", "format"]),
     sync_route("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
         .operation("listSeatTypes", "List seat types with their licensed, held, reserved, borrowed and queued counts")
         .response(page::<schema::SeatType>())

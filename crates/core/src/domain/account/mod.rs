@@ -411,6 +411,7 @@ pub(super) fn user_deleted(state: &mut State, name: &Name) {
     license::recount(state, std::slice::from_ref(name), |state| {
         state.accounts.users.remove(name);
     });
+    super::accounting::seats::keep_groups(state, name);
     state.accounts.user_groups.remove_user(name);
     state.accounts.locks.forget_user(name);
     state.accounts.sources.remove(name);

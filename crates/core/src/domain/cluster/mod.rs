@@ -13,6 +13,7 @@ use settings::Settings;
 
 use super::account::check_password;
 use super::account::user::{Right, User};
+use super::accounting;
 use super::command::Command;
 use super::event::Event;
 use super::license::{self, BuiltinGrant};
@@ -147,6 +148,9 @@ pub(super) fn upgraded(state: &mut State, rules: u32) {
     }
     if rules.has_exact_seat_history() && !before.has_exact_seat_history() {
         history::carry_over(state);
+    }
+    if rules.keeps_accounting() && !before.keeps_accounting() {
+        accounting::seats::adopt(state);
     }
     if rules.has_covers() && !before.has_covers() {
         cover::adopt(state);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::{Token, TokenKind};
+use crate::domain::accounting;
 use crate::domain::event::Event;
 use crate::domain::job;
 use crate::domain::license::stack::DayCounter;
@@ -68,6 +69,10 @@ impl Back {
 
 pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calendar, wrong: Option<WrongDays>) {
     let now = state.now;
+    // If the date was wrong, the day has just been closed, which archived its seat time.
+    if to < now && wrong.is_none() {
+        accounting::seats::archive(state);
+    }
     state.now = to;
     state.calendar = *calendar;
     state.times_set += 1;
@@ -83,6 +88,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
         Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
     }
     seats_back(state, back);
+    accounting::seats::restart(state, to);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
     state.replies.redate(to, |at| back.moment(at));
@@ -118,6 +124,7 @@ fn days_back(state: &mut State, wrong: WrongDays) {
             state.usage.days.entry(wrong.right_date(day)).or_default().add(&totals);
         }
     }
+    state.accounting.redate(wrong);
     state.placements.histories.redate(wrong);
     let jobs = Arc::make_mut(&mut state.jobs);
     for seat_type in names(&jobs.audited) {

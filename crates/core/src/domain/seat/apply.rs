@@ -11,7 +11,7 @@ use crate::domain::name::{Hash, Map, Name};
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
-use crate::domain::{account, job};
+use crate::domain::{account, accounting, job};
 
 /// Roughly how many ended sessions the average of `pace_ms` covers.
 const PACE: u64 = 8;
@@ -23,6 +23,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         cover::sessions_ending(state, ids);
     }
     proofs::remember(state, event);
+    accounting::seats::measure(state, event);
     match event {
         SeatEvent::Taken { session, hash } => put_token(state, session, 1, *hash),
         SeatEvent::Claimed { id, token, version, hash, until } => {

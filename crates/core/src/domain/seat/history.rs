@@ -63,6 +63,14 @@ pub struct SeatDay {
     pub waited_ms: u64,
 }
 
+impl SeatDay {
+    /// Returns the number of checkouts that never got a seat, excluding those that seat rules refused.
+    #[must_use]
+    pub const fn true_denials(&self) -> u64 {
+        self.no_seats + self.no_workers + self.expired + self.unserved
+    }
+}
+
 /// Returns the entry of a day and type, with its peaks updated from current use.
 pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
     let tally = seats.tally(seat_type);

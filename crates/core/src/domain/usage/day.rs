@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::late::{self, DayQuotas};
 use super::report::CountedReport;
+use crate::domain::accounting::volume;
 use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::license::{stack, warning};
@@ -117,7 +118,9 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     while state.usage.days.len() > kept
         && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
     {
-        state.usage.days.remove(&day);
+        if let Some(totals) = state.usage.days.remove(&day) {
+            volume::archive(state, day, &totals);
+        }
     }
     state.usage.today = DayTotals::default();
     if state.rules.keeps_late_quotas() {
@@ -129,7 +132,7 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
         stack::refresh_quotas(state);
     }
     if state.rules.keeps_deleted_pools() {
-        let first = first_kept(state);
+        let first = state.accounting.volume.first().into_iter().fold(first_kept(state), Day::min);
         state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
     }
 }

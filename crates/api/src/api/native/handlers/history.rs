@@ -10,8 +10,9 @@ use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
 use quartermaster_core::projection::hours::HOURS;
 use quartermaster_core::projection::select::smallest;
-use quartermaster_core::projection::top;
+use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::usage::totals_on;
+use quartermaster_core::projection::{top, totals};
 
 use super::{Call, Result, date, missing, slave};
 use crate::api::error::{ApiError, BadRequest};
@@ -30,14 +31,9 @@ const DEFAULT_ROWS: u64 = 10;
 
 /// Usage by day.
 pub(in crate::api::native) fn days(call: &Call) -> Result {
-    let today = call.view().state.calendar.today;
-    let to = date(call, "to")?.unwrap_or(today).min(today);
-    let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
+    let Period { from, to } = period(call)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
-    if from > to || to.0 - from.0 >= MAX_DAYS {
-        return Err(bad("from", "must be between 0 and 400 days before `to`"));
-    }
     let limit = limit(call, MAX_NAMES)?;
     let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
         By::Stack => name.to_ascii_lowercase().into(),
@@ -51,6 +47,34 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
         kept_from: Some(breakdown.kept_from().into()),
         days: (from.0..=to.0).filter_map(|day| one(breakdown, Day(day), name.as_deref(), limit)).collect(),
     }))
+}
+
+/// The largest users of a period.
+pub(in crate::api::native) fn totals(call: &Call) -> Result {
+    let Period { from, to } = period(call)?;
+    let pools = pools(call)?;
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let from = from.max(breakdown.kept_from());
+    let (bytes, largest) = totals::largest(breakdown, Period { from, to }, limit(call, DEFAULT_ROWS)?);
+    let rows = largest.into_iter().map(|(name, used_bytes)| schema::UsageTotal {
+        label: label(breakdown, &name),
+        name,
+        used_bytes,
+        share_permille: u64::try_from(u128::from(used_bytes) * 1_000 / u128::from(bytes.max(1))).unwrap_or_default(),
+    });
+    let by = breakdown.by.name().into();
+    Ok(Response::ok(&schema::UsageTotals { from: from.into(), to: to.into(), by, bytes, rows: rows.collect() }))
+}
+
+/// Parses the `from` and `to` parameters, which default to the last week.
+fn period(call: &Call) -> Result<Period> {
+    let today = call.view().state.calendar.today;
+    let to = date(call, "to")?.unwrap_or(today).min(today);
+    let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
+    if from > to || to.0 - from.0 >= MAX_DAYS {
+        return Err(bad("from", "must be between 0 and 400 days before `to`"));
+    }
+    Ok(Period { from, to })
 }
 
 /// Usage by hour.

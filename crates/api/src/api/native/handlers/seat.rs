@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Map, Name, Set};
-use quartermaster_core::domain::seat::history::{self, SeatDay};
+use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{SeatCommand, proofs};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::seats::{self, TypeView};
+use quartermaster_core::projection::statement::Period;
 
 use super::account::list_after;
 use super::list::{self, Rows};
@@ -163,10 +164,9 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let state = &call.view().state;
     let today = state.calendar.today;
     let to = date(call, "to")?.unwrap_or(today);
-    let from =
-        date(call, "from")?.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1)).max(today.back(history::MAX_HISTORY_DAYS));
+    let from = date(call, "from")?.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
     let items: Vec<schema::SeatDay> =
-        seats::days(state, &name.into(), from, to).map(|(day, stats)| seat_day(day, &stats)).collect();
+        seats::days(state, &name.into(), Period { from, to }).map(|(day, stats)| seat_day(day, &stats)).collect();
     if items.is_empty() {
         known(state, name)?;
     }
@@ -190,7 +190,7 @@ fn seat_day(day: Day, stats: &SeatDay) -> schema::SeatDay {
             ("expired".into(), stats.expired),
             ("by_rule".into(), stats.by_rule),
         ]),
-        true_denials: stats.no_seats + stats.no_workers + stats.expired + stats.unserved,
+        true_denials: stats.true_denials(),
         ended: BTreeMap::from([
             ("returned".into(), stats.returned),
             ("lease_ended".into(), stats.lease_ended),

@@ -175,7 +175,7 @@ type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
 
 /// The equal copies of each license, by their cursor: the license's id, followed by the first of their sources if
 /// an earlier source has a different copy.
-fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
+pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
     let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
     for (name, source) in &state.sources {
         for own in &source.description.licenses {

@@ -1,0 +1,138 @@
+//! The expiring licenses of the cluster and of its sources, with what is lost and how much of it was used.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::seat::history::SeatDay;
+use quartermaster_core::domain::source::{Source, SourceLicense};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::usage;
+use quartermaster_core::projection::allowance::Allowance;
+use quartermaster_core::projection::expiry::{Coverage, Loss};
+use quartermaster_core::projection::sources::{RENEWAL_MS, expiries};
+
+use super::super::period::count;
+use super::super::source::watched;
+use super::{Past, daily_percentiles};
+use crate::api::native::schema::{ExpiringLicense, ExpiryLoss};
+
+/// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
+/// that it granted is still missing.
+pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let mut all = own(past, horizon);
+    all.extend(of_sources(past, horizon));
+    all.sort_by(|one, other| (one.expires, &one.label).cmp(&(other.expires, &other.label)));
+    all
+}
+
+fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let state = past.state;
+    let coverage = Coverage::new(state);
+    let levels = LazyCell::new(|| usage::levels(state));
+    let level =
+        |name: &str| if name == "shards" { usage::shards(&levels) } else { levels.get(name).copied().unwrap_or(0) };
+    let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
+    let listed = due.filter_map(|license| {
+        let losses: Vec<_> = coverage.losses(license).into_iter().map(|loss| own_loss(past, loss, &level)).collect();
+        (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
+            id: hex(&license.id),
+            label: license.label.to_string(),
+            sources: Vec::new(),
+            expires: license.expires.into(),
+            losses,
+        })
+    });
+    listed.collect()
+}
+
+fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
+    let [kind, name] = of.labels();
+    let mut loss = new_loss([kind, name], of.to_string(), before, after);
+    let peaks = |peak: fn(&SeatDay) -> u64| -> Vec<u64> {
+        // Days without activity are not recorded, and their peak is 0.
+        let days = past.seats.get(&Name::from(name)).into_iter().flatten();
+        days.map(|day| peak(day)).chain([0]).collect()
+    };
+    match of {
+        Allowance::Quota(stack) => {
+            let days = past.stacks.get(stack).map_or(&[][..], |days| &days.bytes);
+            loss.unit = "bytes".to_owned();
+            loss.daily = daily_percentiles(days);
+            compare(&mut loss, days);
+        }
+        Allowance::Seats(_) => compare(&mut loss, &peaks(|day| day.peak_held)),
+        Allowance::Workers(_) => compare(&mut loss, &peaks(|day| day.peak_workers)),
+        Allowance::Accounts => loss.current = Some(past.state.accounts.seats_taken),
+        Allowance::Level(name) => loss.current = Some(level(name)),
+        _not_measured => {}
+    }
+    loss
+}
+
+fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let state = past.state;
+    let lowering: BTreeMap<&Name, BTreeSet<&Name>> = state
+        .sources
+        .iter()
+        .map(|(name, source)| (name, expiries(source, state.now).map(|license| &license.id).collect()))
+        .collect();
+    let due = watched(state).into_values().filter(|copies| copies[0].2.expires <= horizon);
+    let listed = due.filter_map(|copies| {
+        let license = copies[0].2;
+        let lost = copies.iter().filter(|(name, _, own)| lowering[name].contains(&own.id));
+        let losses: Vec<_> = lost.map(|(name, source, own)| source_loss(past, name, source, own)).collect();
+        (license.expires > state.now || !losses.is_empty()).then(|| ExpiringLicense {
+            id: license.id.to_string(),
+            label: license.label.to_string(),
+            sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
+            expires: license.expires.into(),
+            losses,
+        })
+    });
+    listed.collect()
+}
+
+fn source_loss(past: &Past<'_>, name: &str, source: &Source, license: &SourceLicense) -> ExpiryLoss {
+    let limit_at = |at: Moment| {
+        let all = source.description.licenses.iter();
+        let valid = all.filter(|other| other.meter == license.meter && (other.starts..other.expires).contains(&at));
+        valid.map(|other| other.amount.unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
+    };
+    let before = limit_at(license.expires.minus_ms(1));
+    let after = limit_at(license.expires.plus_ms(RENEWAL_MS).max(past.state.now));
+    // A day on which the meter was not read is unknown rather than idle, so it is left out.
+    let read = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
+    let days: Vec<u64> =
+        read.filter(|one| (past.period.from..=past.period.to).contains(&one.day)).map(|one| one.used).collect();
+    let mut loss = ExpiryLoss {
+        source: Some(name.to_owned()),
+        unit: license.unit.to_string(),
+        daily: daily_percentiles(&days),
+        ..new_loss(["meter", &license.meter], format!("{} on {name}", license.meter), before, after)
+    };
+    compare(&mut loss, &days);
+    loss
+}
+
+fn new_loss([kind, name]: [&str; 2], what: String, before: u64, after: u64) -> ExpiryLoss {
+    ExpiryLoss {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        source: None,
+        what,
+        unit: String::new(),
+        before: (before != u64::MAX).then_some(before),
+        after,
+        current: None,
+        peak: None,
+        days_above: None,
+        daily: None,
+    }
+}
+
+/// Compares the daily use with the limit that remains.
+fn compare(loss: &mut ExpiryLoss, days: &[u64]) {
+    loss.peak = days.iter().copied().max();
+    loss.days_above = loss.peak.map(|_| count(days.iter().filter(|used| **used > loss.after).count()));
+}

@@ -1,0 +1,119 @@
+//! `GET /renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
+
+mod csv;
+mod licenses;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::history::SeatDay;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::demand::{self, StackDays, percentile};
+use quartermaster_core::projection::statement::{Period, SeatDays};
+
+use super::period::{self, Gaps, bad, count};
+use super::{Call, Result, sheet};
+use crate::api::native::schema::{Percentiles, PeriodPreset, Renewals, SeatDemand, SeatLevel, VolumeDemand, WHOLE_PPM};
+use crate::api::response::Response;
+
+const DEFAULT_WITHIN_DAYS: u64 = 90;
+/// Maximum number of days to look ahead, which is about ten years.
+const MAX_WITHIN_DAYS: u32 = 3_660;
+
+/// The daily usage in a period.
+struct Past<'a> {
+    state: &'a State,
+    period: Period,
+    stacks: BTreeMap<Name, StackDays>,
+    seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let state = &*call.view().state;
+    let period = period::requested(call, PeriodPreset::Last365Days)?;
+    let is_csv = sheet::is_requested(call)?;
+    let within_days = u32::try_from(call.head.number("within")?.unwrap_or(DEFAULT_WITHIN_DAYS)).unwrap_or(u32::MAX);
+    if within_days > MAX_WITHIN_DAYS {
+        return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
+    }
+
+    let past = Past { state, period, stacks: demand::stacks(state, period), seats: demand::seat_days(state, period) };
+    let measured = SeatDays::new(state, period);
+    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(measured.types(state)).collect();
+    let mut gaps = Gaps::new(state, period);
+    let renewals = Renewals {
+        within_days,
+        from: period.from.into(),
+        to: period.to.into(),
+        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume()),
+        seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&measured)),
+        notes: gaps.notes,
+        licenses: licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000)),
+        seat_types: types.iter().map(|name| seat_demand(&past, name, &measured.levels(name))).collect(),
+        stacks: past.stacks.iter().map(|(id, days)| volume_demand(state, id, days)).collect(),
+    };
+    Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
+}
+
+fn percentiles(weighted: &[(u64, u64)]) -> Option<Percentiles> {
+    let at = |percent| percentile(weighted, percent);
+    Some(Percentiles { p50: at(50)?, p90: at(90)?, p95: at(95)?, p99: at(99)? })
+}
+
+fn daily_percentiles(values: &[u64]) -> Option<Percentiles> {
+    let mut weighted: Vec<(u64, u64)> = values.iter().map(|value| (*value, 1)).collect();
+    weighted.sort_unstable();
+    percentiles(&weighted)
+}
+
+fn volume_demand(state: &State, id: &Name, days: &StackDays) -> VolumeDemand {
+    VolumeDemand {
+        stack: id.to_string(),
+        quota_bytes: state.licensing.stacks.get(id).map_or(0, |stack| stack.quota_bytes),
+        percentiles: daily_percentiles(&days.bytes),
+        peak_bytes: days.bytes.iter().copied().max().unwrap_or(0),
+        idle_days: count(days.bytes.iter().filter(|bytes| **bytes == 0).count()),
+        days_over: count(days.over.len()),
+    }
+}
+
+fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
+    let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
+    let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
+    let count = past.state.seats.types.get(name).map_or(0, |seat_type| seat_type.count);
+    let peak_used = days.iter().map(|day| day.peak_held).max().unwrap_or(0);
+    let never_used = count.saturating_sub(peak_used);
+    let percentiles = percentiles(levels);
+
+    let total: u128 = levels.iter().map(|(_, ms)| u128::from(*ms)).sum();
+    let mut covered = 0;
+    let levels = levels.iter().map(|&(seats, ms)| {
+        covered += u128::from(ms);
+        let covered_ppm = u64::try_from(covered * u128::from(WHOLE_PPM) / total).unwrap_or(WHOLE_PPM);
+        SeatLevel { seats, ms, covered_ppm }
+    });
+    let spare = match never_used {
+        0 => format!("the peak was {peak_used}, and {count} {} licensed", if count == 1 { "is" } else { "are" }),
+        1 => format!("1 of {count} was never used"),
+        _ => format!("{never_used} of {count} were never used"),
+    };
+    let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
+        None if days.is_empty() => "There is no data for this period.".to_owned(),
+        None => format!("Seat time was not measured; {spare}."),
+        Some(0) => format!("No seat was held for 99% of the time; {spare}."),
+        Some(1) => format!("1 seat covers 99% of the time; {spare}."),
+        Some(seats) => format!("{seats} seats cover 99% of the time; {spare}."),
+    };
+    SeatDemand {
+        product: name.to_string(),
+        count,
+        peak_used,
+        never_used,
+        percentiles,
+        levels: levels.collect(),
+        true_denials: sum(SeatDay::true_denials),
+        served: sum(|day| day.served),
+        waited_ms: sum(|day| day.waited_ms),
+        text,
+    }
+}

@@ -1,0 +1,90 @@
+//! `renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
+
+use clap::Args;
+use quartermaster_client::Request;
+use quartermaster_client::types::{
+    ExpiringLicense, PeriodPreset, Renewals, SeatDemand, VolumeDemand, hours_text, percent_text,
+};
+use quartermaster_types::quantity::human;
+
+use super::period::{self, PeriodOptions};
+use super::print::{Kind, format_cell, grid, plain};
+use super::{Context, Failure};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster renewals
+  quartermaster renewals --within 365 --period last-90-days
+  quartermaster renewals -o csv
+
+Usage is shown for the period last-365-days by default.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RenewalsCommand {
+    /// List the licenses that expire within this many days
+    #[arg(long, value_name = "DAYS", default_value = "90", value_parser = parse_days)]
+    within: u32,
+    #[command(flatten)]
+    period: PeriodOptions,
+}
+
+fn parse_days(text: &str) -> Result<u32, &'static str> {
+    text.strip_suffix('d').unwrap_or(text).parse().map_err(|_not_a_number| "expected a number of days, such as 90")
+}
+
+impl RenewalsCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let request = Request::renewals(self.period.or(PeriodPreset::Last365Days), self.within);
+        period::show(context, request, |renewals: &Renewals| &renewals.notes, tables).await
+    }
+}
+
+fn tables(renewals: &Renewals) -> Vec<String> {
+    let Renewals { within_days, from, to, .. } = renewals;
+    let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "PEAK USE", "DAYS ABOVE"];
+    let licenses = grid(&heads, renewals.licenses.iter().flat_map(license_rows).collect(), &[4, 5]);
+    let none = if licenses.is_empty() { ": none" } else { "" };
+    let heads = ["STACK", "QUOTA", "MEDIAN", "P90", "P95", "P99", "PEAK", "IDLE DAYS", "DAYS OVER"];
+    let mut all = vec![
+        format!("Licenses that expire within {within_days} days{none}\n{licenses}"),
+        format!("Usage from {from} to {to}\n"),
+        grid(&heads, renewals.stacks.iter().map(stack_row).collect(), &[1, 2, 3, 4, 5, 6, 7, 8]),
+    ];
+    all.extend(renewals.seat_types.iter().map(seats));
+    all
+}
+
+fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
+    let head = [plain(&license.label), format_cell(license.expires, Kind::Time)];
+    if license.losses.is_empty() {
+        return vec![[&head[..], &["nothing", "-", "-", "-"].map(str::to_owned)].concat()];
+    }
+    let rows = license.losses.iter().map(|loss| {
+        let used = loss.peak.map(|peak| loss.amount(peak)).or(loss.current.map(|now| loss.amount(now) + " now"));
+        let days = format_cell(loss.days_above, Kind::Plain);
+        [&head[..], &[plain(&loss.what), plain(&loss.change()), format_cell(used, Kind::Plain), days]].concat()
+    });
+    rows.collect()
+}
+
+fn stack_row(stack: &VolumeDemand) -> Vec<String> {
+    let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes].map(human));
+    let mut row = vec![plain(&stack.stack), human(stack.quota_bytes)];
+    row.extend(daily.unwrap_or_else(|| ["-"; 5].map(str::to_owned)));
+    row.extend([stack.idle_days, stack.days_over].map(|days| days.to_string()));
+    row
+}
+
+fn seats(seats: &SeatDemand) -> String {
+    let SeatDemand { text, true_denials, served, .. } = seats;
+    let levels = seats.levels.iter();
+    let rows = levels.map(|level| vec![level.seats.to_string(), hours_text(level.ms), percent_text(level.covered_ppm)]);
+    format!(
+        "Seat type {}: {}\nTrue denials: {true_denials}. Served from the queue: {served}, after waiting {} hours in total.\n{}",
+        plain(&seats.product),
+        plain(text),
+        hours_text(seats.waited_ms),
+        grid(&["SEATS HELD", "HOURS", "COVERS"], rows.collect(), &[0, 1, 2]),
+    )
+}

@@ -1,0 +1,153 @@
+//! The Renewals screen: the licenses that expire soon, and how many seats and how much volume were needed.
+
+use std::collections::BTreeMap;
+
+use quartermaster_types::api::{
+    ExpiringLicense, ExpiryLoss, Renewals, SeatDemand, SeatLevel, VolumeDemand, hours_text, percent_text,
+};
+
+use super::period::{self, MAX_ROWS, MAX_SEAT_TYPES};
+use crate::api::Result;
+use crate::url::Url;
+use crate::view::{Block, Cell, Control, Input, Page, Section, Table, Tone, joined, sentence};
+use crate::visit::Visit;
+
+/// Maximum number of rows for the numbers of held seats, besides the row for 0. More numbers are grouped into ranges.
+const MAX_LEVELS: u64 = 12;
+
+/// Returns the API request for the page.
+pub(crate) fn request(visit: &Visit) -> Url {
+    period::with_period(visit, Url::api("renewals")).with("within", visit.param("within").trim())
+}
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let inputs = |days: &str| vec![Input::new("within", "Expiring within days", Control::Line("number")).value(days)];
+    let mut page = Page::new("renewals", "Renewals");
+    page.is_live = false;
+    let renewals: Renewals = match visit.api.get(request(visit)).await {
+        Ok(renewals) => renewals,
+        Err(problem) => {
+            return Ok(page.problem(problem).section(period::picker(visit, None, inputs(visit.param("within")))));
+        }
+    };
+    let Renewals { from, to, within_days, .. } = renewals;
+    page = page
+        .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
+        .links([period::csv_link(visit, "export/renewals.csv")])
+        .notice(period::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
+        .section(period::picker(visit, Some((from, to)), inputs(&within_days.to_string())))
+        .section(licenses(visit, &renewals.licenses))
+        .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));
+    page = renewals.seat_types.iter().take(MAX_SEAT_TYPES).map(seats).fold(page, Page::section);
+    let more = period::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
+    Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
+    let mut rows: Vec<Vec<Cell>> = Vec::new();
+    for license in licenses.iter().take(MAX_ROWS) {
+        let head = || {
+            let name = match &license.sources[..] {
+                [] => Cell::text(&license.label).link(visit.page("license").with("name", &license.id)),
+                [first, ..] => Cell::text(&license.label)
+                    .link(visit.page("source").with("name", first))
+                    .note(format!("On {}", joined(&license.sources))),
+            };
+            [name, visit.clock.end(Some(license.expires))].into_iter()
+        };
+        if license.losses.is_empty() {
+            rows.push(head().chain([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]).collect());
+        }
+        rows.extend(license.losses.iter().map(|loss| head().chain(loss_cells(loss)).collect()));
+    }
+    let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal"], rows);
+    Section::new("Expiring licenses").block(table.or("No license expires in this time.")).blocks(period::truncation(
+        licenses.len(),
+        MAX_ROWS,
+        "licenses",
+    ))
+}
+
+fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
+    let used = match (loss.peak, loss.current) {
+        (Some(peak), _) => {
+            let usual = loss.daily.as_ref().map(|daily| format!("95% of days: {}", loss.amount(daily.p95)));
+            Cell::figure(loss.amount(peak)).note(usual.unwrap_or_default())
+        }
+        (None, Some(current)) => Cell::figure(loss.amount(current)).note("In use now"),
+        (None, None) => Cell::figure(""),
+    };
+    let verdict = match (loss.days_above, loss.current) {
+        (Some(0), _) => Cell::text("The rest was enough"),
+        (Some(1), _) => Cell::badge(Tone::Warning, "short on 1 day"),
+        (Some(days), _) => Cell::badge(Tone::Warning, &format!("short on {days} days")),
+        (None, Some(current)) if current > loss.after => Cell::badge(Tone::Warning, "short now"),
+        (None, Some(_)) => Cell::text("The rest is enough"),
+        (None, None) => Cell::text(""),
+    };
+    // The name of a source's meter must keep its case.
+    let what =
+        if loss.source.is_some() { loss.what.clone() } else { sentence(&loss.what).trim_end_matches('.').into() };
+    [Cell::text(what).note(loss.change()), used, verdict]
+}
+
+fn stacks(stacks: &[VolumeDemand]) -> Section {
+    let row = |stack: &VolumeDemand| {
+        let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes]);
+        let mut cells = vec![Cell::text(&stack.stack), Cell::bytes(stack.quota_bytes)];
+        cells.extend(daily.map_or_else(|| [""; 5].map(Cell::figure), |daily| daily.map(Cell::bytes)));
+        cells.extend([stack.idle_days, stack.days_over].map(|days| Cell::number(days.into())));
+        cells
+    };
+    let heads = [
+        "Stack",
+        "Quota today",
+        "Median day",
+        "90% of days",
+        "95% of days",
+        "99% of days",
+        "Peak day",
+        "Idle days",
+        "Over quota",
+    ];
+    Section::new("Daily volume")
+        .block(Block::Table(Table::new(&heads, stacks.iter().take(MAX_ROWS).map(row))))
+        .blocks(period::truncation(stacks.len(), MAX_ROWS, "stacks"))
+}
+
+fn seats(seats: &SeatDemand) -> Section {
+    let facts = [
+        ("Licensed", Cell::number(seats.count)),
+        ("Most held at once", Cell::number(seats.peak_used)),
+        ("True denials", Cell::number(seats.true_denials)),
+        ("Waiting time", Cell::figure(format!("{} hours", hours_text(seats.waited_ms))).note(waiters(seats.served))),
+    ];
+    Section::new(&format!("Seats of {}", seats.product))
+        .half()
+        .block(Block::text(&seats.text))
+        .block(Block::facts(facts))
+        .block(levels(&seats.levels).or("No seat time was measured."))
+}
+
+fn waiters(served: u64) -> String {
+    match served {
+        0 => String::new(),
+        1 => "For 1 checkout".to_owned(),
+        _ => format!("For {served} checkouts"),
+    }
+}
+
+fn levels(levels: &[SeatLevel]) -> Table {
+    let step = levels.last().map_or(1, |highest| highest.seats.div_ceil(MAX_LEVELS).max(1));
+    let mut ranges: BTreeMap<u64, Vec<&SeatLevel>> = BTreeMap::new();
+    levels.iter().for_each(|level| ranges.entry(level.seats.div_ceil(step)).or_default().push(level));
+    let rows = ranges.values().filter_map(|range| {
+        let (first, last) = (range.first()?, range.last()?);
+        let seats =
+            if range.len() == 1 { first.seats.to_string() } else { format!("{}–{}", first.seats, last.seats) };
+        let ms = range.iter().map(|level| level.ms).fold(0, u64::saturating_add);
+        let covers = Cell::bar(&percent_text(last.covered_ppm), last.covered_ppm);
+        Some(vec![Cell::text(seats), Cell::figure(hours_text(ms)), covers])
+    });
+    Table::new(&["Seats held", "Hours", "Covers"], rows)
+}

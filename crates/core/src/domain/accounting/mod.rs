@@ -1,0 +1,101 @@
+//! The daily figures that statements are made from, since rules version 8. No decision depends on them.
+
+pub mod seats;
+pub mod volume;
+
+use std::sync::Arc;
+
+use seats::{OpenDay, SeatTime};
+use serde::{Deserialize, Serialize};
+use volume::Volume;
+
+use super::time::{Day, WrongDays};
+
+/// Maximum number of days in an archive.
+pub const MAX_DAYS: u32 = 400;
+/// Maximum number of rows in an archive. This is enough for [`MAX_POOLS`](super::pool::MAX_POOLS) pools or
+/// [`MAX_USERS`](super::account::MAX_USERS) seat holders on every day.
+pub const MAX_ROWS: usize = 5_000_000;
+
+/// The figures of past days, and today's seat time.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Accounting {
+    /// The volume of the days that are too old for [`Usage::days`](super::usage::day::Usage::days).
+    pub volume: Archive<Volume>,
+    pub seats: Archive<SeatTime>,
+    /// `None` before rules version 8.
+    open: Option<Arc<OpenDay>>,
+}
+
+/// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Part {
+    Volume(Day, Arc<Volume>),
+    Seats(Day, Arc<SeatTime>),
+    Open(Arc<OpenDay>),
+}
+
+impl Accounting {
+    pub(super) fn parts(&self) -> impl Iterator<Item = Part> + '_ {
+        let volume = self.volume.0.iter().map(|(day, volume)| Part::Volume(*day, Arc::clone(volume)));
+        let seats = self.seats.0.iter().map(|(day, time)| Part::Seats(*day, Arc::clone(time)));
+        volume.chain(seats).chain(self.open.clone().map(Part::Open))
+    }
+
+    pub(super) fn load(&mut self, part: Part) {
+        match part {
+            Part::Volume(day, volume) => self.volume.insert(day, volume),
+            Part::Seats(day, time) => self.seats.insert(day, time),
+            Part::Open(open) => self.open = Some(open),
+        }
+    }
+
+    /// Corrects the dates of days that were closed under a wrong clock.
+    pub(super) fn redate(&mut self, wrong: WrongDays) {
+        self.volume.redate(wrong);
+        self.seats.redate(wrong);
+    }
+}
+
+/// Figures by day, oldest first. After cluster time has been set back, a day can have several entries, which add up.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Archive<T>(Arc<Vec<(Day, Arc<T>)>>);
+
+impl<T> Archive<T> {
+    /// Returns the oldest day.
+    #[must_use]
+    pub fn first(&self) -> Option<Day> {
+        self.0.first().map(|(day, _)| *day)
+    }
+
+    /// Returns the entries of a day.
+    pub fn on(&self, day: Day) -> impl Iterator<Item = &Arc<T>> {
+        let later = &self.0[self.0.partition_point(|(other, _)| *other < day)..];
+        later.iter().take_while(move |(other, _)| *other == day).map(|(_, entry)| entry)
+    }
+
+    fn insert(&mut self, day: Day, entry: Arc<T>) {
+        let at = self.0.partition_point(|(other, _)| *other <= day);
+        Arc::make_mut(&mut self.0).insert(at, (day, entry));
+    }
+
+    /// Adds an entry, and drops the oldest days that exceed the limits. Days are counted instead of comparing their
+    /// dates, so that a clock that jumps ahead cannot empty the archive.
+    fn push(&mut self, day: Day, entry: T, rows_of: fn(&T) -> usize) {
+        self.insert(day, Arc::new(entry));
+        let mut rows = 0;
+        let newest = self.0.chunk_by(|one, other| one.0 == other.0).rev().take(MAX_DAYS as usize);
+        let fitting = newest.take_while(|entries| {
+            rows += entries.iter().map(|(_, entry)| rows_of(entry)).sum::<usize>();
+            rows <= MAX_ROWS
+        });
+        let dropped = self.0.len() - fitting.map(<[_]>::len).sum::<usize>();
+        Arc::make_mut(&mut self.0).drain(..dropped);
+    }
+
+    fn redate(&mut self, wrong: WrongDays) {
+        let entries = Arc::make_mut(&mut self.0);
+        entries.iter_mut().for_each(|(day, _)| *day = wrong.right_date(*day));
+        entries.sort_by_key(|(day, _)| *day);
+    }
+}

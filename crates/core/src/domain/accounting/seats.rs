@@ -1,0 +1,211 @@
+//! Measures how long seats are held: by user, by user group, and by the number of seats that are held at once.
+//!
+//! A checkout updates two counters and a release three. The time of sessions that are still open is added when the day
+//! is closed or read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::license::entitlement::Entitlement;
+use crate::domain::name::{Map, Name, Set};
+use crate::domain::seat::Session;
+use crate::domain::seat::event::SeatEvent;
+use crate::domain::state::State;
+use crate::domain::time::{Calendar, Moment};
+
+/// Maximum number of pairs of a user and a seat type for which a day records ended sessions. Further sessions are
+/// recorded under an empty user name.
+pub const MAX_HOLDERS_PER_DAY: usize = 100_000;
+
+/// The seat time of one day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeatTime {
+    /// The length of the time that was measured.
+    pub ms: u64,
+    /// True if seats may have been held on this day before measuring began.
+    pub is_partial: bool,
+    /// The types that were licensed or held.
+    pub types: BTreeMap<Name, TypeTime>,
+}
+
+/// The seat time of one type on one day. All times are in milliseconds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TypeTime {
+    /// The number of seats that were licensed for the day.
+    pub licensed: u64,
+    /// The time for which each number of seats was held, except for 0.
+    pub levels: Vec<(u64, u64)>,
+    pub users: Vec<(Name, u64)>,
+    /// The time of all users who were in exactly these groups.
+    pub groups: Vec<(Vec<Name>, u64)>,
+}
+
+impl SeatTime {
+    fn rows(&self) -> usize {
+        let groups = |time: &TypeTime| time.groups.iter().map(|(names, _)| names.len().max(1)).sum::<usize>();
+        1 + self.types.values().map(|time| 1 + time.levels.len() + time.users.len() + groups(time)).sum::<usize>()
+    }
+}
+
+/// The measurements of the current day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::domain) struct OpenDay {
+    since: Moment,
+    is_partial: bool,
+    /// For each type, the number of held seats and the time at which that number last changed.
+    held: Map<Name, (u64, Moment)>,
+    /// Milliseconds by type and number of held seats, up to the last change.
+    levels: Map<(Name, u64), u64>,
+    /// Milliseconds of ended sessions, by type and user.
+    users: Map<(Name, Name), u64>,
+    /// The groups that deleted users were in.
+    former_groups: Map<Name, Vec<Name>>,
+    /// Sessions that expired before `since`, but were still in the state then.
+    expired: Set<u64>,
+}
+
+impl OpenDay {
+    fn new(state: &State, since: Moment) -> OpenDay {
+        let mut open = OpenDay { since, ..OpenDay::default() };
+        for (seat_type, tally) in state.seats.tallies.iter().filter(|(_, tally)| tally.held > 0) {
+            open.held.insert(seat_type.clone(), (tally.held, since));
+        }
+        for session in expired_by(state, since) {
+            open.change(&session.seat_type, since, -1);
+            open.expired.insert(session.id);
+        }
+        open
+    }
+
+    /// Changes the number of held seats, and returns the time of the change. That is later than `at` if a later change
+    /// was recorded first.
+    fn change(&mut self, seat_type: &Name, at: Moment, by: i64) -> Moment {
+        let (held, since) = self.held.entry(seat_type.clone()).or_insert((0, self.since));
+        if *held > 0 && at > *since {
+            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at);
+        }
+        *held = held.saturating_add_signed(by);
+        *since = at.max(*since);
+        *since
+    }
+
+    fn stop(&mut self, session: &Session, at: Moment) {
+        if self.expired.contains(&session.id) {
+            return;
+        }
+        let at = self.change(&session.seat_type, at, -1);
+        let mut key = (session.seat_type.clone(), session.user.clone());
+        if self.users.len() >= MAX_HOLDERS_PER_DAY && !self.users.contains_key(&key) {
+            key.1 = Name::default();
+        }
+        add(self.users.entry(key).or_default(), session.since.max(self.since), at);
+    }
+
+    /// Returns the day's seat time up to `end`.
+    fn finish(mut self, state: &State, end: Moment) -> SeatTime {
+        // After an outage, the day is closed before the ends of its sessions are recorded.
+        for session in expired_by(state, end) {
+            self.stop(session, session.ends);
+            self.expired.insert(session.id);
+        }
+        for seat_type in self.held.clone().keys() {
+            self.change(seat_type, end, 0);
+        }
+        let mut users: BTreeMap<(&Name, &Name), u64> =
+            self.users.iter().map(|(key, ms)| ((&key.0, &key.1), *ms)).collect();
+        for session in state.seats.sessions.values().filter(|session| !self.expired.contains(&session.id)) {
+            add(users.entry((&session.seat_type, &session.user)).or_default(), session.since.max(self.since), end);
+        }
+
+        let licensed = Entitlement::today(state).seats().into_iter().filter(|(_, seats)| *seats > 0);
+        let mut types: BTreeMap<Name, TypeTime> =
+            licensed.map(|(seat_type, licensed)| (seat_type, TypeTime { licensed, ..TypeTime::default() })).collect();
+        for ((seat_type, held), ms) in &self.levels {
+            types.entry(seat_type.clone()).or_default().levels.push((*held, *ms));
+        }
+        let mut groups: BTreeMap<(&Name, Vec<Name>), u64> = BTreeMap::new();
+        for ((seat_type, user), ms) in users.into_iter().filter(|(_, ms)| *ms > 0) {
+            types.entry(seat_type.clone()).or_default().users.push((user.clone(), ms));
+            let former = self.former_groups.get(user).filter(|_| !state.accounts.users.contains_key(user));
+            let sum = groups.entry((seat_type, former.cloned().unwrap_or_else(|| groups_of(state, user)))).or_default();
+            *sum = sum.saturating_add(ms);
+        }
+        for ((seat_type, names), ms) in groups {
+            types.entry(seat_type.clone()).or_default().groups.push((names, ms));
+        }
+        SeatTime { ms: end.0.saturating_sub(self.since.0), is_partial: self.is_partial, types }
+    }
+}
+
+fn add(sum: &mut u64, from: Moment, to: Moment) {
+    *sum = sum.saturating_add(to.0.saturating_sub(from.0));
+}
+
+fn groups_of(state: &State, user: &Name) -> Vec<Name> {
+    state.accounts.user_groups.of_user(user).cloned().collect()
+}
+
+/// Returns the sessions that expired at or before `at` and will not be extended, in the order of their expiry.
+fn expired_by(state: &State, at: Moment) -> impl Iterator<Item = &Arc<Session>> {
+    let due = state.seats.deadlines.iter().take_while(move |(ends, _)| *ends <= at);
+    due.filter_map(|(_, id)| state.seats.sessions.get(id)).filter(|session| !session.is_alive(state))
+}
+
+/// Returns the seat time of the current day so far, or `None` before rules version 8.
+#[must_use]
+pub fn today(state: &State) -> Option<SeatTime> {
+    let open = OpenDay::clone(state.accounting.open.as_ref()?);
+    Some(open.finish(state, state.now.min(state.calendar.ends)))
+}
+
+/// Starts measuring when rules version 8 is adopted.
+pub(in crate::domain) fn adopt(state: &mut State) {
+    let open = OpenDay { is_partial: state.seats.last > 0, ..OpenDay::new(state, state.now) };
+    state.accounting.open = Some(Arc::new(open));
+}
+
+/// Measures the effect of an event. Must be called before the event is applied to the seats.
+pub(in crate::domain) fn measure(state: &mut State, event: &SeatEvent) {
+    let Some(mut open) = state.accounting.open.take() else { return };
+    if let SeatEvent::Taken { session, .. } = event {
+        Arc::make_mut(&mut open).change(&session.seat_type, state.now, 1);
+    } else if let SeatEvent::Ended { ids, .. } = event {
+        for session in ids.iter().filter_map(|id| state.seats.sessions.get(id)) {
+            Arc::make_mut(&mut open).stop(session, if session.is_alive(state) { state.now } else { session.ends });
+        }
+    }
+    state.accounting.open = Some(open);
+}
+
+/// Remembers the groups of a user who is about to be deleted.
+pub(in crate::domain) fn keep_groups(state: &mut State, user: &Name) {
+    let groups = groups_of(state, user);
+    if let Some(open) = &mut state.accounting.open {
+        Arc::make_mut(open).former_groups.insert(user.clone(), groups);
+    }
+}
+
+/// Archives the current day and starts measuring the day of the `next` calendar. Days in between, on which the cluster
+/// never ran, are not measured.
+pub(in crate::domain) fn close_day(state: &mut State, next: &Calendar) {
+    // When time is set back, the current day is closed early, and the next day's start is in the past.
+    let since = if next.today > state.calendar.today { next.starts[0].min(state.now) } else { state.now };
+    archive(state);
+    restart(state, since);
+}
+
+/// Archives the seat time that has been measured today. Must be followed by [`restart`].
+pub(in crate::domain) fn archive(state: &mut State) {
+    if let Some(time) = today(state) {
+        state.accounting.seats.push(state.calendar.today, time, SeatTime::rows);
+    }
+}
+
+/// Discards the current measurements and starts new ones at `since`.
+pub(in crate::domain) fn restart(state: &mut State, since: Moment) {
+    if state.accounting.open.is_some() {
+        state.accounting.open = Some(Arc::new(OpenDay::new(state, since)));
+    }
+}

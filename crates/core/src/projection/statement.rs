@@ -1,0 +1,214 @@
+//! Volume and seat time, summed over a period of license days.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::usage::totals_on;
+use crate::domain::accounting::MAX_DAYS;
+use crate::domain::accounting::seats::{self, SeatTime};
+use crate::domain::accounting::volume::Volume;
+use crate::domain::name::Name;
+use crate::domain::pool::PoolUid;
+use crate::domain::state::State;
+use crate::domain::time::Day;
+
+/// A range of license days, including both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Period {
+    pub from: Day,
+    pub to: Day,
+}
+
+impl Period {
+    /// Returns the days of the period that have begun, and are at most [`MAX_DAYS`] days ago.
+    pub fn recent_days(self, state: &State) -> impl Iterator<Item = Day> + use<> {
+        let today = state.calendar.today;
+        (self.from.max(today.back(MAX_DAYS)).0..=self.to.min(today).0).map(Day)
+    }
+
+    /// Returns the days of the period whose volume is known. A day without any usage is one of them.
+    pub fn volume_days(self, state: &State) -> impl Iterator<Item = Day> + use<> {
+        let oldest = [state.accounting.volume.first(), state.usage.days.get_min().map(|(day, _)| *day)];
+        let first = oldest.into_iter().flatten().fold(state.calendar.today, Day::min);
+        Period { from: self.from.max(first), ..self }.recent_days(state)
+    }
+}
+
+/// Returns the entries that add up to a day's volume.
+pub(super) fn volume_on(state: &State, day: Day) -> impl Iterator<Item = Arc<Volume>> + '_ {
+    let recent = totals_on(state, day).map(|totals| Arc::new(Volume::from(&totals)));
+    state.accounting.volume.on(day).cloned().chain(recent)
+}
+
+/// The volume of all pools that had the same name and stack.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PoolSum {
+    /// `None` for the volume of slaves that were in no pool.
+    pub name: Option<Name>,
+    pub stack: Name,
+    /// True if such a pool exists now.
+    pub exists: bool,
+    pub bytes: u64,
+    /// The first day with the highest volume, unless the pool was not used.
+    pub peak_day: Option<Day>,
+    pub peak_bytes: u64,
+    pub days_over: u32,
+    /// The latest day that was added, with its bytes so far and whether it has been counted as over quota.
+    latest: (Day, u64, bool),
+}
+
+impl PoolSum {
+    fn add(&mut self, day: Day, bytes: u64, is_over: bool) {
+        let (earlier, was_over) = if self.latest.0 == day { (self.latest.1, self.latest.2) } else { (0, false) };
+        self.latest = (day, earlier.saturating_add(bytes), was_over || is_over);
+        self.bytes = self.bytes.saturating_add(bytes);
+        self.days_over += u32::from(is_over && !was_over);
+        if self.latest.1 > self.peak_bytes {
+            (self.peak_day, self.peak_bytes) = (Some(day), self.latest.1);
+        }
+    }
+}
+
+/// Returns the pools that exist or were used in the period, largest first.
+#[must_use]
+pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
+    let mut sums: Vec<PoolSum> = Vec::new();
+    let mut by_name: BTreeMap<(Name, Name), usize> = BTreeMap::new();
+    let mut row_of = |sums: &mut Vec<PoolSum>, uid: PoolUid| {
+        // Pools that were deleted before rules version 7 have lost their names.
+        let known = state.pools.histories.get(&uid).map(|pool| (pool.name.clone(), pool.stack.clone()));
+        let (name, stack) = known.unwrap_or_else(|| (format!("#{uid}").into(), Name::default()));
+        *by_name.entry((name.clone(), stack.clone())).or_insert_with(|| {
+            sums.push(PoolSum { name: Some(name), stack, ..PoolSum::default() });
+            sums.len() - 1
+        })
+    };
+    let mut rows: BTreeMap<PoolUid, usize> = BTreeMap::new();
+    for uid in state.pools.names.keys() {
+        let row = row_of(&mut sums, *uid);
+        sums[row].exists = true;
+        rows.insert(*uid, row);
+    }
+    let mut unpooled = PoolSum::default();
+    for day in period.volume_days(state) {
+        for volume in volume_on(state, day) {
+            unpooled.add(day, volume.unpooled_bytes, false);
+            for used in &volume.pools {
+                let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
+                sums[row].add(day, used.bytes, used.is_over);
+            }
+        }
+    }
+    sums.push(unpooled);
+    sums.retain(|sum| sum.exists || sum.bytes > 0);
+    sums.sort_by(|one, other| (other.bytes, &one.name, &one.stack).cmp(&(one.bytes, &other.name, &other.stack)));
+    sums
+}
+
+/// The seat time of a period.
+pub struct SeatDays(Vec<(Day, Arc<SeatTime>)>);
+
+/// The seat time of one type, in milliseconds. Both lists add up to the same time, and begin with the largest item.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Holders {
+    /// `None` stands for the users who were not recorded individually.
+    pub users: Vec<(Option<Name>, u64)>,
+    /// `None` stands for the users who were in no group. A user's time is divided equally among their groups.
+    pub groups: Vec<(Option<Name>, u64)>,
+}
+
+impl SeatDays {
+    /// Collects the days of a period on which seat time was measured.
+    #[must_use]
+    pub fn new(state: &State, period: Period) -> SeatDays {
+        let mut all = Vec::new();
+        for day in period.recent_days(state) {
+            all.extend(state.accounting.seats.on(day).map(|time| (day, Arc::clone(time))));
+            if day == state.calendar.today {
+                all.extend(seats::today(state).map(|time| (day, Arc::new(time))));
+            }
+        }
+        SeatDays(all)
+    }
+
+    /// Returns the measured days, in order.
+    #[must_use]
+    pub fn days(&self) -> Vec<Day> {
+        self.0.chunk_by(|one, other| one.0 == other.0).map(|entries| entries[0].0).collect()
+    }
+
+    /// Returns the day on which measuring began, if earlier sessions of that day may be missing.
+    #[must_use]
+    pub fn partial_day(&self) -> Option<Day> {
+        self.0.iter().find(|(_, time)| time.is_partial).map(|(day, _)| *day)
+    }
+
+    /// Returns the types that exist now, or were licensed or held in the period.
+    #[must_use]
+    pub fn types(&self, state: &State) -> Vec<Name> {
+        let past = self.0.iter().flat_map(|(_, time)| time.types.keys());
+        past.chain(state.seats.types.keys()).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
+    /// Returns the time for which users and groups held seats of a type.
+    #[must_use]
+    pub fn holders(&self, seat_type: &str) -> Holders {
+        let mut users = BTreeMap::new();
+        let mut memberships = BTreeMap::new();
+        for time in self.0.iter().filter_map(|(_, time)| time.types.get(seat_type)) {
+            time.users.iter().for_each(|(user, ms)| add(&mut users, (!user.is_empty()).then_some(user), *ms));
+            time.groups.iter().for_each(|(names, ms)| add(&mut memberships, names, *ms));
+        }
+        let mut groups = BTreeMap::new();
+        for (names, ms) in memberships {
+            if names.is_empty() {
+                add(&mut groups, None, ms);
+            }
+            let parts = split(ms, &vec![1; names.len()]);
+            names.iter().zip(parts).for_each(|(name, part)| add(&mut groups, Some(name), part));
+        }
+        Holders { users: ranked(users), groups: ranked(groups) }
+    }
+
+    /// Returns the milliseconds for which each number of seats was held, on the days on which the type was licensed or
+    /// held. Numbers without any time are omitted.
+    #[must_use]
+    pub fn levels(&self, seat_type: &str) -> Vec<(u64, u64)> {
+        let mut levels = BTreeMap::new();
+        for (_, day) in &self.0 {
+            let Some(time) = day.types.get(seat_type) else { continue };
+            time.levels.iter().for_each(|(held, ms)| add(&mut levels, *held, *ms));
+            add(&mut levels, 0, time.levels.iter().fold(day.ms, |idle, (_, ms)| idle.saturating_sub(*ms)));
+        }
+        levels.into_iter().filter(|(_, ms)| *ms > 0).collect()
+    }
+}
+
+pub(super) fn add<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
+    let sum = sums.entry(key).or_default();
+    *sum = sum.saturating_add(amount);
+}
+
+fn ranked(sums: BTreeMap<Option<&Name>, u64>) -> Vec<(Option<Name>, u64)> {
+    let mut rows: Vec<_> = sums.into_iter().map(|(name, ms)| (name.cloned(), ms)).collect();
+    rows.sort_by_key(|(_, ms)| Reverse(*ms));
+    rows
+}
+
+/// Splits `total` in proportion to `weights` by the largest remainder method, so that the parts add up to `total`.
+/// Among equal remainders, earlier parts are rounded up first. If all weights are 0, so are all parts.
+#[must_use]
+pub fn split(total: u64, weights: &[u64]) -> Vec<u64> {
+    let whole: u128 = weights.iter().copied().map(u128::from).sum();
+    if whole == 0 {
+        return vec![0; weights.len()];
+    }
+    let scaled = |at: usize| u128::from(total) * u128::from(weights[at]);
+    let mut parts: Vec<u64> = (0..weights.len()).map(|at| u64::try_from(scaled(at) / whole).unwrap_or(total)).collect();
+    let left = total - parts.iter().sum::<u64>();
+    let mut order: Vec<usize> = (0..weights.len()).collect();
+    order.sort_by_cached_key(|at| Reverse(scaled(*at) % whole));
+    order.into_iter().zip(0..left).for_each(|(at, _)| parts[at] += 1);
+    parts
+}

@@ -1,0 +1,105 @@
+//! The limits of the archives that statements are made from, and the splitting of costs.
+
+use proptest::prelude::*;
+use quartermaster_core::domain::accounting::{MAX_DAYS, MAX_ROWS};
+use quartermaster_core::domain::cluster::settings::ChangeSettings;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::DayUse;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::name::Map;
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::statement::{Period, SeatDays, split};
+use quartermaster_testkit::world::{DAY_MS, World, seats, system};
+
+const ALWAYS: Period = Period { from: Day(0), to: Day(u32::MAX) };
+
+fn world() -> World {
+    let mut world = World::licensed(100);
+    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let settings = ChangeSettings { retention_days: Some(4), ..ChangeSettings::default() };
+    world.run(world.admin(), Command::ChangeSettings(settings));
+    world
+}
+
+fn pass_days(world: &mut World, days: u32) {
+    for _ in 0..days {
+        world.now += DAY_MS;
+        world.pass();
+    }
+}
+
+#[test]
+fn archives_keep_400_days_even_if_the_clock_jumps_ahead() {
+    let mut world = world();
+    pass_days(&mut world, 500);
+    let today = world.ledger.state.calendar.today;
+    let first =
+        |world: &World| [world.ledger.state.accounting.seats.first(), world.ledger.state.accounting.volume.first()];
+    assert_eq!(first(&world), [Some(today.back(MAX_DAYS)), Some(today.back(MAX_DAYS + 4))]);
+    world.now += 2_000 * DAY_MS;
+    pass_days(&mut world, 2);
+    assert_eq!(first(&world), [Some(today.back(MAX_DAYS - 2)), Some(today.back(MAX_DAYS + 2))]);
+}
+
+#[test]
+fn the_oldest_days_are_dropped_at_the_row_limit() {
+    let mut world = world();
+    let today = world.ledger.state.calendar.today;
+    let rows = u32::try_from(MAX_ROWS / 50).expect("a small number");
+    let pools: Map<u32, DayUse> = (0..rows).map(|pool| (pool, DayUse { used_bytes: 1, quota_bytes: 1 })).collect();
+    for back in 4..54 {
+        world.ledger.state.usage.days.entry(today.back(back)).or_default().pools = pools.clone();
+    }
+    for back in 1..4 {
+        world.ledger.state.usage.days.entry(today.back(back)).or_default();
+    }
+    pass_days(&mut world, 1);
+    // A day is a row too, so the 50 days are just over the limit.
+    assert_eq!(ALWAYS.volume_days(&world.ledger.state).next(), Some(today.back(52)));
+}
+
+#[test]
+fn more_expiries_than_fit_into_a_batch_are_each_counted_once() {
+    let mut world = world();
+    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 2_000, 0))));
+    let checkout = Command::Seat(SeatCommand::Checkout(Checkout {
+        seat_type: None,
+        workers: None,
+        overflow_policy: OverflowPolicy::Clamp,
+        hash: None,
+        queue: false,
+        address: "::1".into(),
+        client: "".into(),
+    }));
+    let intents: Vec<_> = (0..1_000).map(|_| world.intent(world.admin(), None, checkout.clone())).collect();
+    world.batch(&intents);
+    // The day is closed first, and a license that expires uses up part of the batch, so some sessions remain.
+    let short = seats("short", "other", 1, 0);
+    let short = License { expires: world.ledger.state.now.plus_ms(1), ..short };
+    world.run(world.admin(), Command::InstallLicense(Box::new(short)));
+    world.now += DAY_MS;
+    world.batch(&[]);
+    assert!(!world.ledger.state.seats.sessions.is_empty());
+    let lease_ms = 15 * 60_000;
+    for _ in 0..2 {
+        let measured = SeatDays::new(&world.ledger.state, ALWAYS);
+        assert_eq!(measured.levels("review"), [(0, DAY_MS - lease_ms), (1_000, lease_ms)]);
+        assert_eq!(measured.holders("review").users, [(Some("admin".into()), 1_000 * lease_ms)]);
+        world.pass();
+    }
+}
+
+proptest! {
+    #[test]
+    fn parts_add_up_and_are_less_than_one_unit_off(total: u64, weights in prop::collection::vec(1..=u64::MAX, 1..20)) {
+        let parts = split(total, &weights);
+        prop_assert_eq!(parts.iter().sum::<u64>(), total);
+        let whole: u128 = weights.iter().copied().map(u128::from).sum();
+        for (part, weight) in parts.into_iter().zip(weights) {
+            let exact = u128::from(total) * u128::from(weight);
+            prop_assert!((exact / whole..=exact.div_ceil(whole)).contains(&part.into()));
+        }
+    }
+}

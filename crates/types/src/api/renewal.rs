@@ -1,0 +1,169 @@
+//! The renewal view, which compares expiring licenses with past usage.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Date, PeriodCoverage, Timestamp, amount_text};
+
+/// The licenses that expire soon, and the demand for seats and volume in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Renewals {
+    /// The number of days from now within which the licenses expire.
+    pub within_days: u32,
+    /// The first license day of the period.
+    pub from: Date,
+    /// The last license day of the period.
+    pub to: Date,
+    /// The days that the volume of `stacks` covers; null if there are no stacks.
+    pub volume_coverage: Option<PeriodCoverage>,
+    /// The days that the `levels` of `seat_types` cover; null if there are no seat types.
+    pub seat_coverage: Option<PeriodCoverage>,
+    /// Sentences that explain what is missing.
+    pub notes: Vec<String>,
+    /// The licenses that expire within `within_days`, or have expired without being replaced, soonest first.
+    pub licenses: Vec<ExpiringLicense>,
+    /// The demand for each seat type.
+    pub seat_types: Vec<SeatDemand>,
+    /// The demand for each stack's volume.
+    pub stacks: Vec<VolumeDemand>,
+}
+
+/// A license of the cluster or of a source that is due for renewal.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct ExpiringLicense {
+    /// The license id.
+    pub id: String,
+    /// A human-readable name for the license.
+    pub label: String,
+    /// The sources on which the license is installed; empty if it is installed on this cluster.
+    pub sources: Vec<String>,
+    /// The time at which the license expires.
+    pub expires: Timestamp,
+    /// The limits that drop at that time; empty if other licenses make up for it.
+    pub losses: Vec<ExpiryLoss>,
+}
+
+/// A limit that drops when a license expires, and how much of it was used.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct ExpiryLoss {
+    /// The kind of limit: `quota_bytes`, `seats`, `workers`, `accounts`, `level`, `feature` or `meter`.
+    pub kind: String,
+    /// The name of the stack, seat type, level, feature or meter; empty for accounts.
+    pub name: String,
+    /// The source, if the limit is that of a meter.
+    pub source: Option<String>,
+    /// A human-readable name for the limit.
+    pub what: String,
+    /// The unit of the amounts, such as `bytes`; empty for a plain number.
+    pub unit: String,
+    /// The limit just before the expiry; null if it is unlimited or unknown.
+    pub before: Option<u64>,
+    /// The limit after the expiry.
+    pub after: u64,
+    /// The amount in use now, for accounts and levels, which have no history.
+    pub current: Option<u64>,
+    /// The highest use in the period; null if there is no data.
+    pub peak: Option<u64>,
+    /// The number of days in the period on which the use was higher than `after`; null if there is no data.
+    pub days_above: Option<u32>,
+    /// The percentiles of the daily values, for the quota of a stack and for a meter.
+    pub daily: Option<Percentiles>,
+}
+
+impl ExpiryLoss {
+    /// Formats an amount of this limit for display.
+    #[must_use]
+    pub fn amount(&self, amount: u64) -> String {
+        amount_text(amount, &self.unit)
+    }
+
+    /// Formats the change of this limit for display, such as `10 to 4`.
+    #[must_use]
+    pub fn change(&self) -> String {
+        match self.before {
+            _ if self.kind == "feature" => "ends".to_owned(),
+            Some(before) => format!("{} to {}", self.amount(before), self.amount(self.after)),
+            None => format!("unlimited to {}", self.amount(self.after)),
+        }
+    }
+}
+
+/// Nearest-rank percentiles. Each is the smallest amount that was enough for that share of the time or of the days.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Percentiles {
+    /// The median.
+    pub p50: u64,
+    /// The 90th percentile.
+    pub p90: u64,
+    /// The 95th percentile.
+    pub p95: u64,
+    /// The 99th percentile.
+    pub p99: u64,
+}
+
+/// The demand for a seat type in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct SeatDemand {
+    /// The seat type.
+    #[serde(rename = "type")]
+    pub product: String,
+    /// The number of seats that are licensed now.
+    pub count: u64,
+    /// The highest number of seats that were held at once.
+    pub peak_used: u64,
+    /// The number of licensed seats beyond the peak.
+    pub never_used: u64,
+    /// The percentiles of the number of held seats over time; null if no time was measured.
+    pub percentiles: Option<Percentiles>,
+    /// The time at each number of held seats, in ascending order. Numbers without any time are omitted.
+    pub levels: Vec<SeatLevel>,
+    /// Checkouts that never got a seat, for lack of a seat, workers or a license, or because they left the queue.
+    pub true_denials: u64,
+    /// Checkouts that got a seat after waiting.
+    pub served: u64,
+    /// The total waiting time of those checkouts, in milliseconds.
+    pub waited_ms: u64,
+    /// A sentence that summarizes the demand.
+    pub text: String,
+}
+
+/// The time for which exactly this many seats were held.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct SeatLevel {
+    /// The number of seats.
+    pub seats: u64,
+    /// The time in milliseconds.
+    pub ms: u64,
+    /// The share of the time for which at most this many seats were held, in parts per million, rounded down.
+    pub covered_ppm: u64,
+}
+
+/// The demand for a stack's volume in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct VolumeDemand {
+    /// The stack.
+    pub stack: String,
+    /// Today's quota.
+    pub quota_bytes: u64,
+    /// The percentiles of the daily volume in bytes; null if there is no data. Idle days count as 0.
+    pub percentiles: Option<Percentiles>,
+    /// The highest daily volume.
+    pub peak_bytes: u64,
+    /// The number of days without any usage.
+    pub idle_days: u32,
+    /// The number of days on which the stack exceeded that day's quota.
+    pub days_over: u32,
+}

@@ -1,0 +1,218 @@
+//! Statements, which show who used how much in a period.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Date;
+
+/// The share that stands for the whole, in parts per million.
+pub const WHOLE_PPM: u64 = 1_000_000;
+/// Maximum number of digits before the decimal point of a cost. Spreadsheets preserve 15 digits.
+const MAX_COST_DIGITS: usize = 13;
+
+string_enum! {
+    /// A period of license days, relative to today.
+    pub enum PeriodPreset {
+        /// The previous calendar month.
+        LastMonth = "last-month",
+        /// The current calendar month, up to and including today.
+        ThisMonth = "this-month",
+        /// The previous calendar quarter.
+        LastQuarter = "last-quarter",
+        /// The current calendar quarter, up to and including today.
+        ThisQuarter = "this-quarter",
+        /// The previous calendar year.
+        LastYear = "last-year",
+        /// The current calendar year, up to and including today.
+        ThisYear = "this-year",
+        /// The 30 days before today.
+        Last30Days = "last-30-days",
+        /// The 90 days before today.
+        Last90Days = "last-90-days",
+        /// The 365 days before today.
+        Last365Days = "last-365-days",
+    }
+}
+
+/// An amount of money in any currency, which is written with two decimal places, such as `1200.50`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Cents(pub u64);
+
+/// An error from parsing [`Cents`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("expected an amount such as 1200 or 1200.50, with at most {MAX_COST_DIGITS} digits before the point")]
+#[non_exhaustive]
+pub struct CentsError;
+
+impl FromStr for Cents {
+    type Err = CentsError;
+
+    fn from_str(text: &str) -> Result<Cents, CentsError> {
+        let (units, cents) = text.trim().split_once('.').unwrap_or((text.trim(), "0"));
+        let fits =
+            |digits: &str, most| (1..=most).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit());
+        if !fits(units, MAX_COST_DIGITS) || !fits(cents, 2) {
+            return Err(CentsError);
+        }
+        format!("{units}{cents:0<2}").parse().map(Cents).map_err(|_too_large| CentsError)
+    }
+}
+
+impl fmt::Display for Cents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:02}", self.0 / 100, self.0 % 100)
+    }
+}
+
+/// Formats a share in parts per million as a percentage with one decimal place.
+#[must_use]
+pub fn percent_text(ppm: u64) -> String {
+    let tenths = ppm.saturating_add(500) / 1_000;
+    format!("{}.{}%", tenths / 10, tenths % 10)
+}
+
+/// Formats milliseconds as a number of hours with two decimal places.
+#[must_use]
+pub fn hours_text(ms: u64) -> String {
+    let hundredths = ms.saturating_add(18_000) / 36_000;
+    format!("{}.{:02}", hundredths / 100, hundredths % 100)
+}
+
+/// The part of a period for which the cluster has data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct PeriodCoverage {
+    /// The first day with data; null if there is none.
+    pub from: Option<Date>,
+    /// The number of days with data, including days without usage.
+    pub days: u32,
+    /// True if the period has ended and all of it is covered.
+    pub complete: bool,
+}
+
+/// The volume of each pool and the seat time of each user and user group in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Statement {
+    /// The first license day of the period.
+    pub from: Date,
+    /// The last license day of the period.
+    pub to: Date,
+    /// The days that `pools` covers; null if the statement is only about seats.
+    pub volume_coverage: Option<PeriodCoverage>,
+    /// The days that `seat_types` covers; null if the statement includes no seat types.
+    pub seat_coverage: Option<PeriodCoverage>,
+    /// Sentences that explain what is missing or may still change.
+    pub notes: Vec<String>,
+    /// The total cost from the request, in cents.
+    pub cost_cents: Option<u64>,
+    /// The total volume of `pools`.
+    pub used_bytes: u64,
+    /// The pools that exist or were used in the period, largest first.
+    pub pools: Vec<StatementPool>,
+    /// The seat types that exist, or were licensed or used in the period.
+    pub seat_types: Vec<StatementSeatType>,
+}
+
+/// The volume of a pool in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct StatementPool {
+    /// The pool's name; null for the volume of slaves that were in no pool.
+    pub name: Option<String>,
+    /// The pool's stack; empty if there is none.
+    pub stack: String,
+    /// True if the pool has been deleted.
+    pub deleted: bool,
+    /// Bytes used in the period.
+    pub used_bytes: u64,
+    /// The share of the statement's volume, in parts per million.
+    pub share_ppm: u64,
+    /// The pool's part of the cost, if a cost was split by volume.
+    pub cost_cents: Option<u64>,
+    /// The first day with the highest volume; null if the pool was not used.
+    pub peak_day: Option<Date>,
+    /// Bytes used on that day.
+    pub peak_bytes: u64,
+    /// The number of days on which the pool exceeded its quota.
+    pub days_over: u32,
+}
+
+/// The seat time of a seat type in a period. The users and the groups each add up to the total.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct StatementSeatType {
+    /// The seat type.
+    #[serde(rename = "type")]
+    pub product: String,
+    /// The total time for which seats were held, in milliseconds.
+    pub held_ms: u64,
+    /// The users, largest first.
+    pub users: Vec<StatementHolder>,
+    /// The user groups, largest first. A user's time is divided equally among their groups.
+    pub groups: Vec<StatementHolder>,
+}
+
+/// The seat time of a user or a user group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct StatementHolder {
+    /// The name; null for the users in no group, or for users who were not recorded individually.
+    pub name: Option<String>,
+    /// The time for which seats were held, in milliseconds.
+    pub held_ms: u64,
+    /// The share of the seat type's time, in parts per million.
+    pub share_ppm: u64,
+    /// The part of the cost, if a cost was split by the time of this seat type.
+    pub cost_cents: Option<u64>,
+}
+
+impl Statement {
+    /// The label of a pool without a name.
+    pub const NO_POOL: &str = "(no pool)";
+    /// The label of a group without a name.
+    pub const NO_GROUP: &str = "(no group)";
+    /// The label of a user without a name.
+    pub const OTHER_USERS: &str = "(other users)";
+}
+
+/// The largest consumers of a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct UsageTotals {
+    /// The first day that is included. It is later than requested if earlier days are not kept for this dimension.
+    pub from: Date,
+    /// The last day that is included.
+    pub to: Date,
+    /// The dimension that usage is grouped by.
+    pub by: String,
+    /// Total bytes used on these days, or the total of one pool if the request specifies `pool`.
+    pub bytes: u64,
+    /// The top consumers, largest first.
+    pub rows: Vec<UsageTotal>,
+}
+
+/// The usage for one value of a dimension in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct UsageTotal {
+    /// The pool, stack, slave, sourcetype, host, source or index. `(other)` stands for usage whose names were not
+    /// stored individually.
+    pub name: String,
+    /// The slave's label, if the row is for a slave that has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// Bytes used in the period.
+    pub used_bytes: u64,
+    /// The share of the period's total, in thousandths.
+    pub share_permille: u64,
+}

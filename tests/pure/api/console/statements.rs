@@ -1,0 +1,40 @@
+//! The Statement and Renewals screens, and the shares on the Usage screen.
+
+use serde_json::json;
+
+use super::super::fixture::{BEGIN, stamp};
+use super::Desk;
+
+/// Pool `web` has used 3 GB on the first day, and another pool 1 GB on the second.
+async fn after_two_days() -> Desk {
+    let mut desk = Desk::new().await;
+    desk.cluster.in_memory.set_time(stamp(BEGIN + 86_400_000));
+    desk.api("POST", "usage", json!({"slave": "db-1", "sequence": 1, "rows": [{"bytes": 1_u64 << 30}]})).await;
+    desk.sign_in("admin").await;
+    desk
+}
+
+#[tokio::test]
+async fn the_usage_screen_shows_the_shares_of_the_whole_period() {
+    let page = after_two_days().await.get("/ui/usage?from=2026-11-22&to=2026-11-23").await;
+    for text in ["· 75%", "· 25%", "2026-11-22 to 2026-11-23"] {
+        page.is(200, text);
+    }
+}
+
+#[tokio::test]
+async fn the_screens_and_their_files_follow_the_form() {
+    let desk = after_two_days().await;
+    let page = desk.get("/ui/statement?from=2026-11-22&to=2026-11-23&for=&cost=2000").await;
+    for text in ["1,500.00", "500.00", "only partly covered", "Seats of review by user"] {
+        page.is(200, text);
+    }
+    let file = desk.get("/ui/export/statement.csv?period=this-month&for=type:review&cost=7").await;
+    file.is(200, "\"user\",,\"review\",\"admin\",,0.25,100.0000,7.00");
+    assert_eq!(file.headers["content-disposition"], "attachment; filename=\"statement-2026-11-01-to-2026-11-23.csv\"");
+    desk.get("/ui/statement?cost=much").await.is(400, "value=\"much\"");
+
+    desk.get("/ui/renewals?period=this-month").await.is(200, "1 seat covers 99% of the time");
+    desk.get("/ui/export/renewals.csv?within=30").await.is(200, "\"seat_level\",\"review\"");
+    desk.get("/ui/renewals?within=-1").await.is(400, "value=\"-1\"");
+}

@@ -1,0 +1,178 @@
+//! Tests for statements and the renewal view, with figures that were worked out by hand. `model/statements` checks
+//! random histories.
+
+use quartermaster::domain::accounting::Accounting;
+use quartermaster::domain::license::License;
+use quartermaster::domain::time::Moment;
+use quartermaster_testkit::world::seats;
+use serde_json::{Value, json};
+
+use super::estate::{DAY, Estate, HOUR, REST, lines};
+use super::fixture::BEGIN;
+
+/// The time from the beginning to the first midnight.
+const MIDNIGHT: u64 = 14 * HOUR;
+
+async fn take(estate: &Estate) -> Value {
+    estate.ask(201, "POST sessions", json!({"type": "cad"})).await["seat"].clone()
+}
+
+/// Installs 10 seats, which expire after 60 days and whose lease is a week.
+async fn with_seats(estate: Estate) -> Estate {
+    estate.install(License { expires: Moment(BEGIN + 60 * DAY), ..seats("ten", "cad", 10, 10) });
+    estate.ask(200, "PATCH seats/cad", json!({"lease_ms": 7 * DAY})).await;
+    estate
+}
+
+async fn csv(estate: &Estate, path: &str) -> Vec<String> {
+    let (status, text) = estate.cluster.ask_as("admin", "GET", &format!("/api/v1/{path}&format=csv"), "").await;
+    assert_eq!(status, 200, "{text}");
+    text.strip_prefix('\u{feff}').expect("a byte-order mark").lines().map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn presets_follow_the_calendar() {
+    let estate = Estate::new();
+    // 1 March 2028 follows a leap day.
+    estate.at(465 * DAY);
+    for (preset, dates) in [
+        ("last-month", "2028-02-01 2028-02-29"),
+        ("this-month", "2028-03-01 2028-03-01"),
+        ("last-quarter", "2027-10-01 2027-12-31"),
+        ("this-quarter", "2028-01-01 2028-03-01"),
+        ("last-year", "2027-01-01 2027-12-31"),
+        ("this-year", "2028-01-01 2028-03-01"),
+        ("last-30-days", "2028-01-31 2028-02-29"),
+        ("last-90-days", "2027-12-02 2028-02-29"),
+        ("last-365-days", "2027-03-02 2028-02-29"),
+    ] {
+        let statement = estate.get(&format!("statement?period={preset}")).await;
+        assert_eq!(lines(&json!([statement]), &["from", "to"]), [dates], "{preset}");
+    }
+    let last_year = estate.get("statement?period=last-year").await;
+    assert_eq!(last_year["notes"], json!(["Volume is only available from 2027-01-26, for 340 of 365 days."]));
+}
+
+#[tokio::test]
+async fn invalid_queries_are_rejected() {
+    let estate = Estate::new();
+    for query in [
+        "period=yesterday",
+        "period=last-month&from=2026-11-01",
+        "to=2026-11-01",
+        "from=2026-11-02&to=2026-11-01",
+        "from=2026-11-23",
+        "format=xml",
+    ] {
+        estate.refuses(&format!("statement?{query}")).await;
+        estate.refuses(&format!("renewals?{query}")).await;
+    }
+    for cost in ["", "-1", "1,200", "1.234", "1.", "1e3", "%2B1", "12345678901234"] {
+        estate.refuses(&format!("statement?cost={cost}")).await;
+    }
+    for path in ["statement?stack=enterprise&type=cad", "renewals?within=3661", "renewals?within=4294967296"] {
+        estate.refuses(path).await;
+    }
+    for path in ["statement?stack=none", "statement?stack=", "statement?type=none"] {
+        estate.ask(404, &format!("GET {path}"), json!({})).await;
+    }
+    assert_eq!(estate.get("statement?from=1970-01-01&to=9999-12-31").await["volume_coverage"]["days"], 1);
+}
+
+#[tokio::test]
+async fn a_cost_is_split_to_the_cent_and_names_stay_text_in_csv() {
+    let estate = Estate::new();
+    estate.pool("=web", 150, "s1").await;
+    estate.pool("db", 100, "s2").await;
+    for (at, reports) in
+        [(0, [("s1", 200), ("s3", 100)]), (DAY, [("s2", 100), ("s3", 100)]), (2 * DAY, [("s2", 100), ("s1", 0)])]
+    {
+        estate.at(at);
+        for (slave, bytes) in reports {
+            estate.report(slave, bytes).await;
+        }
+    }
+    estate.at(9 * DAY);
+    let expected = [
+        "from,to,complete,kind,stack,type,name,used_bytes,seat_hours,share_percent,cost,peak_day,peak_bytes,days_over"
+            .into(),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1"#.into(),
+        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0"#),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0"#.into(),
+    ];
+    assert_eq!(csv(&estate, "statement?from=2026-11-22&to=2026-11-24&cost=100").await, expected);
+
+    let totals = estate.get("usage/totals?from=2026-11-23&to=2026-11-24").await;
+    let rows = lines(&totals["rows"], &["name", "used_bytes", "share_permille"]);
+    assert_eq!(rows, ["db 200 666".to_owned(), format!("{REST} 100 333")]);
+
+    let idle = estate.get("statement?from=2026-11-25&to=2026-11-26&cost=100").await;
+    assert_eq!(lines(&idle["pools"], &["cost_cents"]), ["null"; 3]);
+    assert!(idle["notes"][0].as_str().expect("a note").starts_with("The cost was not split"));
+}
+
+#[tokio::test]
+async fn the_renewal_view_shows_how_many_seats_were_needed() {
+    let estate = with_seats(Estate::new()).await;
+    // On 23 November, one seat is held for 12 hours and a second one for 6 of them. 24 November is idle.
+    estate.at(MIDNIGHT);
+    let first = take(&estate).await;
+    estate.at(MIDNIGHT + 6 * HOUR);
+    let second = take(&estate).await;
+    estate.at(MIDNIGHT + 12 * HOUR);
+    for seat in [first, second] {
+        estate.ask(204, &format!("DELETE sessions/{seat}"), json!({})).await;
+    }
+    [DAY, 2 * DAY].into_iter().for_each(|later| estate.at(MIDNIGHT + later));
+
+    let period = "from=2026-11-23&to=2026-11-24";
+    let renewals = estate.get(&format!("renewals?{period}")).await;
+    assert_eq!(renewals["seat_types"][0]["text"], "2 seats cover 99% of the time; 8 of 10 were never used.");
+    assert_eq!(renewals["notes"], json!([]));
+    let rows = csv(&estate, &format!("renewals?{period}")).await;
+    let levels: Vec<_> = rows.iter().filter_map(|row| row.split_once("\"seat_level\",\"cad\"")).collect();
+    let levels: Vec<_> = levels.iter().map(|(_, rest)| rest.trim_start_matches(',')).collect();
+    assert_eq!(levels, ["0,36.00,75.0000", "1,6.00,87.5000", "2,6.00,100.0000"]);
+    let losses = lines(&renewals["licenses"][0]["losses"], &["kind", "before", "after", "peak", "days_above"]);
+    assert_eq!(losses, ["seats 10 0 2 1", "workers 10 0 2 1"]);
+    assert_eq!(estate.get(&format!("renewals?{period}&within=30")).await["licenses"], json!([]));
+
+    let history = lines(&estate.get("seats/cad/history").await["items"], &["day", "count", "peak_used"]);
+    assert_eq!(history, ["2026-11-22 10 0", "2026-11-23 10 2", "2026-11-24 10 0", "2026-11-25 10 0"]);
+}
+
+#[tokio::test]
+async fn seat_time_is_measured_from_the_upgrade_on() {
+    let estate = with_seats(Estate::of_first_release()).await;
+    take(&estate).await;
+    estate.at(MIDNIGHT + 20 * HOUR);
+    let before = estate.get("statement?from=2026-11-22").await;
+    assert_eq!(before["seat_coverage"], json!({"from": null, "days": 0, "complete": false}));
+    assert!(before["notes"].to_string().contains("cluster upgrade"));
+    let state = estate.cluster.in_memory.view().state;
+    assert_eq!(state.accounting, Accounting::default());
+
+    estate.cluster.upgrade();
+    estate.at(MIDNIGHT + DAY);
+    let after = estate.get("statement?from=2026-11-23&to=2026-11-23&type=cad").await;
+    assert_eq!(after["seat_types"][0]["held_ms"], 4 * HOUR);
+    assert_eq!(after["seat_coverage"], json!({"from": "2026-11-23", "days": 1, "complete": false}));
+}
+
+#[tokio::test]
+async fn setting_time_back_keeps_seat_time_and_corrects_its_dates() {
+    let estate = with_seats(Estate::new()).await;
+    let held =
+        async |period: &str| estate.get(&format!("statement?{period}")).await["seat_types"][0]["held_ms"].clone();
+    estate.at(30 * DAY);
+    take(&estate).await;
+    estate.at(30 * DAY + 2 * HOUR);
+    estate.set_back(DAY);
+    estate.at(DAY + 3 * HOUR);
+    assert_eq!(held("from=2026-11-22&to=2026-11-22").await, 2 * HOUR);
+    assert_eq!(held("from=2026-11-23").await, 3 * HOUR);
+    // A correction within the day neither loses time nor counts the session from the start of the day again.
+    estate.set_back(DAY + 2 * HOUR);
+    estate.at(DAY + 3 * HOUR);
+    assert_eq!(held("from=2026-11-23").await, 4 * HOUR);
+}

@@ -1,0 +1,261 @@
+//! The manual's rules for statements and the renewal view. Every figure is computed from the model's raw reports and
+//! sessions, and is written as a line of text.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::reference::{DAY, Holding, Model, SEATS, written};
+use super::super::true_up::STACKS;
+
+/// What the model does not track itself. Days are known by their index in the model.
+#[derive(Default)]
+pub(super) struct Books {
+    /// The time at which rules version 8 was adopted, its day, and whether a seat had been requested before.
+    pub adopted: Option<(u64, usize, bool)>,
+    /// The first day whose volume was still kept when rules version 8 was adopted.
+    pub first_kept: usize,
+    /// Each user's groups, from the day of each change on.
+    pub groups: BTreeMap<(&'static str, usize), BTreeSet<&'static str>>,
+    /// The start, expiry and amount of each license of the source.
+    pub source_licenses: Vec<(u64, u64, u64)>,
+    /// The highest reading of the source's meter on each day.
+    pub readings: BTreeMap<usize, u64>,
+}
+
+/// Gives each weight its rounded-down part, and then one more to those who lost most by the rounding.
+fn apportion(total: u64, weights: &[u64]) -> Vec<u64> {
+    let whole = u128::from(weights.iter().sum::<u64>());
+    if whole == 0 {
+        return vec![0; weights.len()];
+    }
+    let exact: Vec<u128> = weights.iter().map(|weight| u128::from(*weight) * u128::from(total)).collect();
+    let mut parts: Vec<u128> = exact.iter().map(|exact| exact / whole).collect();
+    while parts.iter().sum::<u128>() < total.into() {
+        let lost = |at: &usize| exact[*at].saturating_sub(parts[*at] * whole);
+        let neediest = (0..parts.len()).min_by_key(|at| Reverse(lost(at))).expect("a part");
+        parts[neediest] += 1;
+    }
+    parts.into_iter().map(|part| part as u64).collect()
+}
+
+fn or_null(value: Option<impl ToString>) -> String {
+    value.map_or("null".to_owned(), |value| value.to_string())
+}
+
+/// Name, amount, share and cost of each row, largest first.
+fn charged(amounts: BTreeMap<Option<&str>, u64>, cost: u64) -> Vec<(Option<&str>, String)> {
+    let mut rows: Vec<_> = amounts.into_iter().collect();
+    rows.sort_by_key(|(name, amount)| (Reverse(*amount), *name));
+    let weights: Vec<u64> = rows.iter().map(|(_, amount)| *amount).collect();
+    let (shares, costs) = (apportion(1_000_000, &weights), apportion(cost, &weights));
+    let cost = |at: usize| or_null((weights[0] > 0).then_some(costs[at]));
+    let line = |(at, (name, amount))| (name, format!("{} {amount} {} {}", or_null(name), shares[at], cost(at)));
+    rows.into_iter().enumerate().map(line).collect()
+}
+
+/// The 50th, 90th, 95th and 99th percentile.
+fn ranks(values: &[u64]) -> String {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    let rank = |percent: usize| sorted.get((percent * sorted.len()).div_ceil(100).checked_sub(1)?);
+    [50, 90, 95, 99].map(|percent| or_null(rank(percent))).join(" ")
+}
+
+/// The peak, and the number of days above a limit.
+fn above(days: &[u64], limit: u64) -> String {
+    let count = days.iter().filter(|used| **used > limit).count();
+    format!("{} {}", or_null(days.iter().max()), or_null((!days.is_empty()).then_some(count)))
+}
+
+/// The figures of one period, which may begin before the cluster did and end in the future.
+pub(super) struct Figures<'a> {
+    pub model: &'a Model,
+    pub books: &'a Books,
+    pub from: i64,
+    pub to: i64,
+}
+
+impl Figures<'_> {
+    fn days(&self) -> Vec<usize> {
+        let recent = self.model.today().saturating_sub(400)..=self.model.today();
+        recent.filter(|day| (self.from..=self.to).contains(&(*day as i64))).collect()
+    }
+
+    fn volume_days(&self) -> Vec<usize> {
+        self.days().into_iter().filter(|day| *day >= self.books.first_kept).collect()
+    }
+
+    /// The days on which the cluster ran under rules version 8, each with the start and end of its measured time.
+    fn seat_days(&self) -> Vec<(usize, u64, u64)> {
+        let Some((since, first, _)) = self.books.adopted else { return Vec::new() };
+        let measured = self.days().into_iter().filter(|day| *day >= first && self.model.days[*day].ran);
+        let bounds =
+            |day: usize| (day, self.model.days[day].starts.max(since), self.model.days[day].ends.min(self.model.now));
+        measured.map(bounds).collect()
+    }
+
+    /// First day, number of days and completeness: for volume, then for seats.
+    pub(super) fn coverage(&self) -> Vec<String> {
+        let seat_days: Vec<usize> = self.seat_days().iter().map(|(day, ..)| *day).collect();
+        let is_cut = self.books.adopted.is_some_and(|(_, day, was_used)| was_used && seat_days.contains(&day));
+        let line = |days: &[usize], is_cut: bool| {
+            let is_whole = days.len() as i64 == self.to - self.from + 1 && self.to < self.model.today() as i64;
+            let first = days.first().map(|day| self.model.days[*day].date);
+            format!("{} {} {}", or_null(first), days.len(), is_whole && !is_cut)
+        };
+        vec![line(&self.volume_days(), false), line(&seat_days, is_cut)]
+    }
+
+    pub(super) fn pools(&self, cost: u64) -> Vec<String> {
+        let (model, days) = (self.model, self.volume_days());
+        let name_of = |pool: Option<usize>| pool.map(|pool| model.pools[pool].name.as_str());
+        let used = |day: usize, name: Option<&str>| model.days[day].used(|_, pool| name_of(pool) == name);
+        let exists = |name: Option<&str>| model.existing().any(|(pool, _)| name_of(Some(pool)) == name);
+        let names = (0..model.pools.len()).map(Some).chain([None]).map(name_of);
+        let mut sums: BTreeMap<_, u64> =
+            names.map(|name| (name, days.iter().map(|day| used(*day, name)).sum())).collect();
+        sums.retain(|name, sum| *sum > 0 || exists(*name));
+        let rows = charged(sums, cost).into_iter().map(|(name, line)| {
+            let peak = days.iter().filter(|day| used(**day, name) > 0).min_by_key(|day| Reverse(used(**day, name)));
+            let named = || (0..model.pools.len()).filter(|pool| name_of(Some(*pool)) == name);
+            let over = days.iter().filter(|day| named().any(|pool| model.is_over(**day, pool))).count();
+            let (date, bytes) = (peak.map(|day| model.days[*day].date), peak.map_or(0, |day| used(*day, name)));
+            format!("{line} {} {bytes} {over} {}", or_null(date), name.is_some() && !exists(name))
+        });
+        rows.collect()
+    }
+
+    /// The parts of all sessions between two times.
+    fn holdings(&self, from: u64, to: u64) -> Vec<Holding> {
+        let all = self.model.holdings.values();
+        let clipped = all.map(|it| Holding { from: it.from.max(from), until: it.until.min(to), ..*it });
+        clipped.filter(|it| it.from < it.until).collect()
+    }
+
+    /// The users, and the groups.
+    pub(super) fn holders(&self, cost: u64) -> [Vec<String>; 2] {
+        let (mut users, mut memberships, mut groups) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for (day, from, to) in self.seat_days() {
+            for Holding { user, from, until } in self.holdings(from, to) {
+                let latest = self.books.groups.range((user, 0)..=(user, day)).next_back();
+                *memberships.entry(latest.map(|(_, groups)| groups.clone()).unwrap_or_default()).or_insert(0) +=
+                    until - from;
+                *users.entry(Some(user)).or_insert(0) += until - from;
+            }
+        }
+        for (names, ms) in memberships {
+            let names: Vec<Option<&str>> =
+                if names.is_empty() { vec![None] } else { names.into_iter().map(Some).collect() };
+            let count = names.len() as u64;
+            for (nth, name) in (0..).zip(names) {
+                *groups.entry(name).or_insert(0) += ms / count + u64::from(nth < ms % count);
+            }
+        }
+        [users, groups].map(|sums| charged(sums, cost).into_iter().map(|(_, line)| line).collect())
+    }
+
+    /// The seat type's summary, and its levels.
+    pub(super) fn seat_demand(&self) -> (String, Vec<String>) {
+        let (model, mut levels) = (self.model, BTreeMap::new());
+        for (day, from, to) in self.seat_days() {
+            let held = self.holdings(from, to);
+            let edges: BTreeSet<u64> = held.iter().flat_map(|it| [it.from, it.until]).chain([from, to]).collect();
+            for (begin, end) in edges.iter().zip(edges.iter().skip(1)) {
+                let level = held.iter().filter(|it| (it.from..it.until).contains(begin)).count() as u64;
+                if !held.is_empty() || model.quota(day, SEATS) > 0 {
+                    *levels.entry(level).or_insert(0) += end - begin;
+                }
+            }
+        }
+        let covered = |seats: u64| levels.range(..=seats).map(|(_, ms)| ms).sum::<u64>();
+        let total = covered(u64::MAX);
+        let enough =
+            |percent: u64| or_null((0..).find(|seats| 100 * covered(*seats) >= percent * total).filter(|_| total > 0));
+        let days = || self.days().into_iter().map(|day| &model.days[day]);
+        let peak = self.peaks().into_iter().max().unwrap_or(0);
+        let summary = format!(
+            "{} {peak} {} {} {} {} {}",
+            model.seats(),
+            model.seats().saturating_sub(peak),
+            days().map(|day| day.denials).sum::<u64>(),
+            days().map(|day| day.served).sum::<u64>(),
+            days().map(|day| day.waited).sum::<u64>(),
+            [50, 90, 95, 99].map(enough).join(" "),
+        );
+        let rows = levels.iter().map(|(seats, ms)| format!("{seats} {ms} {}", covered(*seats) * 1_000_000 / total));
+        (summary, rows.collect())
+    }
+
+    fn peaks(&self) -> Vec<u64> {
+        let ran = self.days().into_iter().map(|day| &self.model.days[day]).filter(|day| day.ran);
+        ran.map(|day| day.peak).chain([0]).collect()
+    }
+
+    /// Date, licensed seats and peak of each day of the seat history since rules version 8.
+    pub(super) fn seat_history(&self) -> Vec<String> {
+        let rows = self.seat_days().into_iter().map(|(day, ..)| (&self.model.days[day], self.model.quota(day, SEATS)));
+        rows.filter(|(_, seats)| *seats > 0).map(|(day, seats)| format!("{} {seats} {}", day.date, day.peak)).collect()
+    }
+
+    fn stack_days(&self, stack: &str) -> Vec<u64> {
+        self.volume_days().into_iter().map(|day| self.model.stack_used(day, stack)).collect()
+    }
+
+    pub(super) fn stacks(&self) -> Vec<String> {
+        let model = self.model;
+        let rows = STACKS.into_iter().filter_map(|stack| {
+            let days = self.stack_days(stack);
+            let exists = !model.installed(stack).is_empty() || model.existing().any(|(_, pool)| pool.stack == stack);
+            let (peak, idle) = (days.iter().max().unwrap_or(&0), days.iter().filter(|used| **used == 0).count());
+            let is_over = |day: &usize| model.stack_used(*day, stack) > model.quota(*day, stack);
+            let over = self.volume_days().into_iter().filter(is_over).count();
+            let quota = if exists { model.quota(model.today(), stack) } else { 0 };
+            (exists || *peak > 0).then(|| format!("{stack} {quota} {peak} {idle} {over} {}", ranks(&days)))
+        });
+        rows.collect()
+    }
+
+    /// A line for each expiring license, and one for each of its losses.
+    pub(super) fn expiries(&self, within_days: u64) -> Vec<String> {
+        let (model, horizon, mut lines) = (self.model, self.model.now + within_days * DAY, Vec::new());
+        let installed = model.licenses.iter().enumerate().filter(|(_, it)| it.removed.is_none());
+        for (index, license) in installed.filter(|(_, it)| it.expires <= horizon) {
+            let drop = model.drop_of(license);
+            lines.extend(
+                (drop.is_some() || license.until() > model.now)
+                    .then(|| format!("L{index} {}", written(license.expires))),
+            );
+            let Some((before, after)) = drop else { continue };
+            if license.stack == SEATS {
+                // Each seat has two workers.
+                for (kind, each) in [("seats", 1), ("workers", 2)] {
+                    let peaks: Vec<u64> = self.peaks().iter().map(|peak| each * peak).collect();
+                    let used = above(&peaks, each * after);
+                    lines.push(format!("L{index} {kind} {} {} {used} {}", each * before, each * after, ranks(&[])));
+                }
+            } else {
+                let days = self.stack_days(license.stack);
+                lines.push(format!("L{index} quota_bytes {before} {after} {} {}", above(&days, after), ranks(&days)));
+            }
+        }
+        lines.extend(self.source_expiries(horizon));
+        lines
+    }
+
+    /// A source's license counts as renewed if the limit is restored within a day. An expired one is listed for 30
+    /// days, or for as long as it is the last one.
+    fn source_expiries(&self, horizon: u64) -> Vec<String> {
+        let (all, now, mut lines) = (&self.books.source_licenses, self.model.now, Vec::new());
+        let limit = |at: u64| all.iter().filter(|it| (it.0..it.1).contains(&at)).map(|it| it.2).sum::<u64>();
+        let read: Vec<u64> = self.days().iter().filter_map(|day| self.books.readings.get(day).copied()).collect();
+        for (index, &(_, expires, _)) in all.iter().enumerate().filter(|(_, it)| it.1 <= horizon) {
+            let (before, after) = (limit(expires - 1), limit(now.max(expires + DAY)));
+            let is_lost = after < before && (expires + 30 * DAY > now || all.iter().all(|it| it.1 <= expires));
+            lines.extend((is_lost || expires > now).then(|| format!("V{index} {}", written(expires))));
+            lines.extend(
+                is_lost.then(|| format!("V{index} meter {before} {after} {} {}", above(&read, after), ranks(&read))),
+            );
+        }
+        lines
+    }
+}

@@ -1,0 +1,258 @@
+//! Compares statements and the renewal view with the model, over histories that are dense in seat use and outages.
+
+mod books;
+mod compare;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use books::Books;
+use quartermaster::domain::account::user::UserCommand;
+use quartermaster::domain::checkpoint::{Loader, encode_chunks};
+use quartermaster::domain::cluster::settings::ChangeSettings;
+use quartermaster::domain::command::Command;
+use quartermaster::domain::name::{Name, Set};
+use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
+use quartermaster_testkit::world::system;
+use serde_json::json;
+
+use super::history::{Dice, SLAVES, ZONES, buy, change_licenses, change_pools, report_late};
+use super::pair::{Pair, USERS};
+use super::reference::{DAY, HOUR, SEATS, written};
+use super::setting;
+use super::true_up::STACKS;
+use crate::api::fixture::{BEGIN, HASH};
+
+const GROUPS: [&str; 3] = ["g1", "g2", "g3"];
+/// The shortest possible retention, so that short histories also reach the archive.
+const RETENTION_DAYS: usize = 4;
+const CASE_COUNT: usize = Case::Over400Days as usize + 1;
+
+/// The situations that the histories must contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Case {
+    LateReport,
+    OutageOverMidnight,
+    Borrow,
+    BorrowEndsInOutage,
+    ZoneChange,
+    DeletedPool,
+    RecreatedPool,
+    DeletedUser,
+    SeveralGroups,
+    ServedFromQueue,
+    Upgrade,
+    Over400Days,
+}
+
+struct Run {
+    pair: Pair,
+    dice: Dice,
+    books: Books,
+    deleted: BTreeSet<&'static str>,
+    cases: BTreeSet<Case>,
+}
+
+impl Run {
+    /// Every fifth history begins under rules version 7, and one in a hundred outlasts the archive.
+    async fn play(seed: u64) -> Run {
+        let is_old = seed.is_multiple_of(5);
+        let pair = Pair::new(if is_old { RULES_7 } else { NEWEST_RULES });
+        let books = Books { adopted: (!is_old).then_some((BEGIN, 0, false)), ..Books::default() };
+        let mut run = Run { pair, dice: Dice(seed), books, deleted: BTreeSet::new(), cases: BTreeSet::new() };
+        let settings = ChangeSettings { retention_days: Some(RETENTION_DAYS as u32), ..ChangeSettings::default() };
+        assert!(run.pair.accepts("admin", Command::ChangeSettings(settings)));
+        [STACKS[0], SEATS].into_iter().for_each(|stack| buy(&mut run.pair, &mut run.dice, stack, BEGIN));
+        run.pair.set_lease(run.dice.pick(&[HOUR / 4, 6 * HOUR, DAY, 2 * DAY]));
+        for _ in 0..3 {
+            let starts = BEGIN + run.dice.below(20) * DAY - 10 * DAY;
+            run.books.source_licenses.push((starts, starts + (1 + run.dice.below(40)) * DAY, 1 + run.dice.below(8)));
+        }
+        run.read_source().await;
+        if is_old {
+            run.upgrade_later().await;
+        }
+        let days = if seed % 100 == 1 { 430 } else { run.pair.model.days.len() + 8 + run.dice.below(12) as usize };
+        while run.pair.model.days.len() < days {
+            run.pass_time().await;
+            for _ in 0..if days > 400 { 1 } else { 3 } {
+                run.act().await;
+            }
+            if run.dice.one_in(if days > 400 { 300 } else { 40 }) {
+                run.compare_any_period().await;
+            }
+        }
+        run.compare_any_period().await;
+        run.compare(0, run.pair.model.today() as i64).await;
+        run.finish();
+        run
+    }
+
+    /// Uses volume and seats for some days under rules version 7, and then upgrades.
+    async fn upgrade_later(&mut self) {
+        for _ in 0..self.dice.below(20) {
+            self.pair.pass(self.pair.model.now + 1 + self.dice.below(DAY), false, None).await;
+            self.pair.report(self.dice.pick(&SLAVES), self.pair.model.now, 10 * (1 + self.dice.below(12)));
+            self.pair.take(self.dice.pick(&USERS), self.dice.one_in(3));
+        }
+        let today = self.pair.model.today();
+        self.books.first_kept = today.saturating_sub(RETENTION_DAYS);
+        self.compare_any_period().await;
+        self.pair.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules: NEWEST_RULES });
+        self.books.adopted = Some((self.pair.model.now, today, !self.pair.model.holdings.is_empty()));
+        self.cases.insert(Case::Upgrade);
+    }
+
+    async fn pass_time(&mut self) {
+        let (model, dice) = (&self.pair.model, &mut self.dice);
+        let (is_down, midnight) = (dice.one_in(12), model.days[model.today()].ends);
+        let longest = if is_down { dice.pick(&[HOUR, DAY, 2 * DAY, 7 * DAY]) } else { dice.pick(&[HOUR, DAY]) };
+        let to = if dice.one_in(10) { midnight + dice.below(3) - 1 } else { model.now + dice.below(longest) };
+        let to = to.max(model.now + 1);
+        if is_down {
+            self.cases.extend((to >= midnight && model.held() > 0).then_some(Case::OutageOverMidnight));
+            self.cases.extend(
+                model.sessions.iter().any(|it| it.borrowed && it.ends < to).then_some(Case::BorrowEndsInOutage),
+            );
+        }
+        self.pair.pass(to, is_down, None).await;
+    }
+
+    async fn act(&mut self) {
+        let (pair, dice) = (&mut self.pair, &mut self.dice);
+        match dice.below(100) {
+            0..20 => pair.report(dice.pick(&SLAVES), pair.model.now, 10 * (1 + dice.below(12))),
+            20..26 => report_late(pair, dice),
+            26..66 => self.use_seats(),
+            66..76 => change_licenses(pair, dice),
+            76..85 => change_pools(pair, dice),
+            85..92 => self.change_groups(),
+            92..95 => self.delete_user(),
+            95..98 => self.read_source().await,
+            _ => {
+                pair.set_zone(dice.pick(&ZONES));
+                self.cases.insert(Case::ZoneChange);
+            }
+        }
+    }
+
+    fn use_seats(&mut self) {
+        let sessions = self.pair.model.sessions.len() as u64;
+        let session = self.dice.below(sessions) as usize;
+        match self.dice.below(10) {
+            0 if sessions > 0 => self.pair.beat(session),
+            1 | 2 if sessions > 0 => self.pair.give_back(session),
+            3..6 if sessions > 0 => self.pair.borrow(session, self.dice.pick(&[2 * HOUR, 20 * HOUR, 3 * DAY])),
+            _ => {
+                let user = self.any_user();
+                self.pair.take(user, self.dice.one_in(2));
+            }
+        }
+        self.cases.extend(self.pair.model.sessions.iter().any(|it| it.borrowed).then_some(Case::Borrow));
+    }
+
+    fn administer(&self, command: UserCommand) {
+        assert!(self.pair.accepts("admin", Command::User(command)));
+    }
+
+    /// Picks a user, and creates the account again if it was deleted.
+    fn any_user(&mut self) -> &'static str {
+        let user = self.dice.pick(&USERS);
+        if self.deleted.remove(user) {
+            let (name, password, roles) = (user.into(), HASH.into(), Set::unit("seat_holder".into()));
+            self.administer(UserCommand::CreateUser { name, password, roles, slave: None });
+            self.books.groups.insert((user, self.pair.model.today()), BTreeSet::new());
+        }
+        user
+    }
+
+    /// Replaces the members of a group, or deletes it.
+    fn change_groups(&mut self) {
+        let group = self.dice.pick(&GROUPS);
+        let members: BTreeSet<&str> = (0..self.dice.below(6)).map(|_| self.any_user()).collect();
+        let names = members.iter().map(|user| Name::from(*user)).collect();
+        self.administer(UserCommand::PutUserGroup { name: group.into(), roles: Set::new(), members: names });
+        if members.is_empty() {
+            self.administer(UserCommand::DeleteUserGroup { name: group.into() });
+        }
+        for user in USERS.into_iter().filter(|user| !self.deleted.contains(user)) {
+            let latest = self.books.groups.range((user, 0)..=(user, usize::MAX)).next_back();
+            let mut groups = latest.map(|(_, groups)| groups.clone()).unwrap_or_default();
+            groups.remove(group);
+            groups.extend(members.contains(user).then_some(group));
+            let is_holding = self.pair.model.sessions.iter().any(|it| it.user == user && !it.waits);
+            self.cases.extend((groups.len() > 1 && is_holding).then_some(Case::SeveralGroups));
+            self.books.groups.insert((user, self.pair.model.today()), groups);
+        }
+    }
+
+    fn delete_user(&mut self) {
+        let user = self.any_user();
+        self.administer(UserCommand::DeleteUser { name: user.into() });
+        self.deleted.insert(user);
+        // The user leaves the queue first, so that none of their own seats is granted to them.
+        for waits in [true, false] {
+            while let Some(at) = self.pair.model.sessions.iter().position(|it| it.user == user && it.waits == waits) {
+                self.pair.model.give_back(at);
+                self.cases.extend((!waits).then_some(Case::DeletedUser));
+            }
+        }
+    }
+
+    async fn read_source(&mut self) {
+        let used = self.dice.below(12);
+        let licenses = self.books.source_licenses.iter().enumerate().map(|(index, &(starts, expires, amount))| {
+            let (id, starts, expires) = (format!("V{index}"), written(starts), written(expires));
+            json!({"id": id, "label": id, "kind": "gold", "starts": starts, "expires": expires, "meter": "m",
+                "amount": amount, "unit": "nodes"})
+        });
+        let meters = [json!({"name": "m", "unit": "nodes", "daily": false, "limit": 10, "used": used})];
+        let report = json!({"kind": "elastic", "licenses": licenses.collect::<Vec<_>>(), "meters": meters});
+        let (status, text) =
+            self.pair.cluster.ask_as("admin", "POST", "/api/v1/sources/vendor/readings", &report.to_string()).await;
+        assert_eq!(status, 204, "{text}");
+        let highest = self.books.readings.entry(self.pair.model.today()).or_default();
+        *highest = used.max(*highest);
+    }
+
+    async fn compare_any_period(&mut self) {
+        let today = self.pair.model.today() as u64;
+        let from = self.dice.below(today + 3) as i64 - 2;
+        let to = from + self.dice.below((today as i64 - from + 2) as u64) as i64;
+        self.compare(from, to).await;
+    }
+
+    /// Checks that a checkpoint preserves the figures, and notes the cases that the model's state shows.
+    fn finish(&mut self) {
+        let (state, mut loader) = (self.pair.cluster.in_memory.view().state, Loader::default());
+        encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
+        assert!(loader.finish().expect("a state").accounting == state.accounting);
+
+        let model = &self.pair.model;
+        let is_used = |pool: &usize| (0..model.days.len()).any(|day| model.pool_used(day, *pool) > 0);
+        let used: Vec<_> = (0..model.pools.len()).filter(is_used).map(|pool| &model.pools[pool]).collect();
+        let names: BTreeSet<&str> = used.iter().map(|pool| pool.name.as_str()).collect();
+        let seen = [
+            (Case::LateReport, model.days.iter().any(|day| day.late_bytes > 0)),
+            (Case::DeletedPool, used.iter().any(|pool| pool.deleted)),
+            (Case::RecreatedPool, names.len() < used.len()),
+            (Case::ServedFromQueue, model.days.iter().any(|day| day.served > 0)),
+            (Case::Over400Days, model.days.len() > 401),
+        ];
+        self.cases.extend(seen.into_iter().filter(|(_, is_seen)| *is_seen).map(|(case, _)| case));
+    }
+}
+
+#[tokio::test]
+async fn statements_and_renewals_agree_with_the_model() {
+    let (first, count) = (setting("QM_FIRST_SEED", 1), setting("QM_HISTORIES", 20));
+    let mut failures = Vec::new();
+    let mut histories: BTreeMap<Case, u64> = BTreeMap::new();
+    for seed in first..first + count {
+        let run = Run::play(seed).await;
+        failures.extend(run.pair.differences.iter().map(|(view, how)| format!("seed {seed}, {view}: {how}")));
+        run.cases.into_iter().for_each(|case| *histories.entry(case).or_default() += 1);
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+    println!("{count} histories agree with the model, from seed {first} on. Histories with each case: {histories:#?}");
+    assert!(first > 1 || count < 20 || histories.len() == CASE_COUNT, "a case never occurred");
+}
