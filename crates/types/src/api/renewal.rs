@@ -120,8 +120,8 @@ pub struct SeatDemand {
     pub count: u64,
     /// The highest number of seats that were held at once.
     pub peak_used: u64,
-    /// The number of licensed seats beyond the peak.
-    pub never_used: u64,
+    /// The number of licensed seats beyond the peak; null if the type was neither held nor measured in the period.
+    pub never_used: Option<u64>,
     /// The percentiles of the number of held seats over time; null if no time was measured.
     pub percentiles: Option<Percentiles>,
     /// The time at each number of held seats, in ascending order. Numbers without any time are omitted.

@@ -172,11 +172,12 @@ impl Figures<'_> {
         let enough =
             |percent: u64| or_null((0..).find(|seats| 100 * covered(*seats) >= percent * total).filter(|_| total > 0));
         let days = || self.days().into_iter().map(|day| &model.days[day]);
-        let peak = self.peaks().into_iter().max().unwrap_or(0);
+        let highest = self.peaks().into_iter().max();
+        let peak = highest.unwrap_or(0);
         let summary = format!(
             "{} {peak} {} {} {} {} {}",
             model.seats(),
-            model.seats().saturating_sub(peak),
+            or_null(highest.map(|peak| model.seats().saturating_sub(peak))),
             days().map(|day| day.denials).sum::<u64>(),
             days().map(|day| day.served).sum::<u64>(),
             days().map(|day| day.waited).sum::<u64>(),
@@ -186,9 +187,12 @@ impl Figures<'_> {
         (summary, rows.collect())
     }
 
+    /// The daily peaks, unless no seat was held, and none was licensed while seat time was measured.
     fn peaks(&self) -> Vec<u64> {
         let ran = self.days().into_iter().map(|day| &self.model.days[day]).filter(|day| day.ran);
-        ran.map(|day| day.peak).chain([0]).collect()
+        let peaks: Vec<u64> = ran.map(|day| day.peak).collect();
+        let is_licensed = self.seat_days().iter().any(|(day, from, to)| from < to && self.model.quota(*day, SEATS) > 0);
+        if is_licensed || peaks.iter().any(|peak| *peak > 0) { peaks } else { Vec::new() }
     }
 
     /// Date, licensed seats and peak of each day of the seat history since rules version 8.
@@ -247,7 +251,8 @@ impl Figures<'_> {
     fn source_expiries(&self, horizon: u64) -> Vec<String> {
         let (all, now, mut lines) = (&self.books.source_licenses, self.model.now, Vec::new());
         let limit = |at: u64| all.iter().filter(|it| (it.0..it.1).contains(&at)).map(|it| it.2).sum::<u64>();
-        let read: Vec<u64> = self.days().iter().filter_map(|day| self.books.readings.get(day).copied()).collect();
+        let kept = self.days().into_iter().filter(|day| day + 400 > self.model.today());
+        let read: Vec<u64> = kept.filter_map(|day| self.books.readings.get(&day).copied()).collect();
         for (index, &(_, expires, _)) in all.iter().enumerate().filter(|(_, it)| it.1 <= horizon) {
             let (before, after) = (limit(expires - 1), limit(now.max(expires + DAY)));
             let is_lost = after < before && (expires + 30 * DAY > now || all.iter().all(|it| it.1 <= expires));

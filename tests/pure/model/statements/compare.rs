@@ -61,7 +61,7 @@ impl Run {
         let first = self.books.adopted.map(|(_, day, _)| date(day as i64).to_string());
         days.retain(|day| first.as_ref().is_some_and(|first| day >= first) && day.split(' ').nth(1) != Some("0"));
         let checks = [
-            ("coverage", coverage.map(|it| line(it, "from days complete", "")).into(), figures.coverage()),
+            ("coverage", coverage.map(|it| line(it, "from days complete", "")).to_vec(), figures.coverage()),
             ("pools", lines(&volume["pools"], pool, ""), figures.pools(cost)),
             ("users", lines(&holders["users"], holder, ""), users),
             ("groups", lines(&holders["groups"], holder, ""), groups),

@@ -58,7 +58,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
         let cells = vec![
             value("licensed", seats.count),
             value("peak", seats.peak_used),
-            value("never_used", seats.never_used),
+            maybe("never_used", seats.never_used),
             value("true_denials", seats.true_denials),
             value("served", seats.served),
             value("waited_hours", hours_text(seats.waited_ms)),

@@ -4,8 +4,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::name::{Name, hex};
-use quartermaster_core::domain::seat::history::SeatDay;
-use quartermaster_core::domain::source::{Source, SourceLicense};
+use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::allowance::Allowance;
@@ -49,11 +48,6 @@ fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
 fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
     let [kind, name] = of.labels();
     let mut loss = new_loss([kind, name], of.to_string(), before, after);
-    let peaks = |peak: fn(&SeatDay) -> u64| -> Vec<u64> {
-        // Days without activity are not recorded, and their peak is 0.
-        let days = past.seats.get(&Name::from(name)).into_iter().flatten();
-        days.map(|day| peak(day)).chain([0]).collect()
-    };
     match of {
         Allowance::Quota(stack) => {
             let days = past.stacks.get(stack).map_or(&[][..], |days| &days.bytes);
@@ -61,8 +55,8 @@ fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn F
             loss.daily = daily_percentiles(days);
             compare(&mut loss, days);
         }
-        Allowance::Seats(_) => compare(&mut loss, &peaks(|day| day.peak_held)),
-        Allowance::Workers(_) => compare(&mut loss, &peaks(|day| day.peak_workers)),
+        Allowance::Seats(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_held)),
+        Allowance::Workers(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_workers)),
         Allowance::Accounts => loss.current = Some(past.state.accounts.seats_taken),
         Allowance::Level(name) => loss.current = Some(level(name)),
         _not_measured => {}
@@ -103,8 +97,8 @@ fn source_loss(past: &Past<'_>, name: &str, source: &Source, license: &SourceLic
     let after = limit_at(license.expires.plus_ms(RENEWAL_MS).max(past.state.now));
     // A day on which the meter was not read is unknown rather than idle, so it is left out.
     let read = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
-    let days: Vec<u64> =
-        read.filter(|one| (past.period.from..=past.period.to).contains(&one.day)).map(|one| one.used).collect();
+    let kept = past.period.from.max(past.state.calendar.today.back(MAX_METER_DAYS - 1))..=past.period.to;
+    let days: Vec<u64> = read.filter(|one| kept.contains(&one.day)).map(|one| one.used).collect();
     let mut loss = ExpiryLoss {
         source: Some(name.to_owned()),
         unit: license.unit.to_string(),

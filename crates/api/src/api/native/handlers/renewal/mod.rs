@@ -26,6 +26,19 @@ struct Past<'a> {
     period: Period,
     stacks: BTreeMap<Name, StackDays>,
     seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
+    /// The milliseconds at each number of held seats, for every seat type.
+    levels: BTreeMap<Name, Vec<(u64, u64)>>,
+}
+
+impl Past<'_> {
+    /// Returns a type's peaks on its active days, followed by 0 for the idle ones. The list is empty if the type was
+    /// neither held nor measured, because that does not show that its seats are not needed.
+    fn peaks(&self, seat_type: &str, peak: fn(&SeatDay) -> u64) -> Vec<u64> {
+        let days = self.seats.get(&Name::from(seat_type)).map_or(&[][..], Vec::as_slice);
+        let is_measured = self.levels.get(seat_type).is_some_and(|levels| !levels.is_empty());
+        let is_known = is_measured || days.iter().any(|day| day.peak_held > 0);
+        if is_known { days.iter().map(|day| peak(day)).chain([0]).collect() } else { Vec::new() }
+    }
 }
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
@@ -37,9 +50,11 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
     }
 
-    let past = Past { state, period, stacks: demand::stacks(state, period), seats: demand::seat_days(state, period) };
+    let seats = demand::seat_days(state, period);
     let measured = SeatDays::new(state, period);
-    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(measured.types(state)).collect();
+    let types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
+    let levels = types.iter().map(|name| (name.clone(), measured.levels(name))).collect();
+    let past = Past { state, period, stacks: demand::stacks(state, period), seats, levels };
     let mut gaps = Gaps::new(state, period);
     let renewals = Renewals {
         within_days,
@@ -49,7 +64,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&measured)),
         notes: gaps.notes,
         licenses: licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000)),
-        seat_types: types.iter().map(|name| seat_demand(&past, name, &measured.levels(name))).collect(),
+        seat_types: past.levels.iter().map(|(name, levels)| seat_demand(&past, name, levels)).collect(),
         stacks: past.stacks.iter().map(|(id, days)| volume_demand(state, id, days)).collect(),
     };
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
@@ -81,7 +96,8 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
     let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
     let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
     let count = past.state.seats.types.get(name).map_or(0, |seat_type| seat_type.count);
-    let peak_used = days.iter().map(|day| day.peak_held).max().unwrap_or(0);
+    let peak = past.peaks(name, |day| day.peak_held).into_iter().max();
+    let peak_used = peak.unwrap_or(0);
     let never_used = count.saturating_sub(peak_used);
     let percentiles = percentiles(levels);
 
@@ -98,7 +114,7 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         _ => format!("{never_used} of {count} were never used"),
     };
     let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
-        None if days.is_empty() => "There is no data for this period.".to_owned(),
+        None if peak.is_none() => "No use was recorded in this period.".to_owned(),
         None => format!("Seat time was not measured; {spare}."),
         Some(0) => format!("No seat was held for 99% of the time; {spare}."),
         Some(1) => format!("1 seat covers 99% of the time; {spare}."),
@@ -108,7 +124,7 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         product: name.to_string(),
         count,
         peak_used,
-        never_used,
+        never_used: peak.map(|_| never_used),
         percentiles,
         levels: levels.collect(),
         true_denials: sum(SeatDay::true_denials),
