@@ -48,6 +48,7 @@ mod secrets;
 mod source_mocks;
 mod sources;
 mod splunk;
+mod statements;
 mod tokens;
 mod trio;
 mod tutorial;

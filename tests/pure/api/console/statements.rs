@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::super::fixture::{BEGIN, stamp};
-use super::Desk;
+use super::{Desk, encode};
 
 /// Pool `web` has used 3 GB on the first day, and another pool 1 GB on the second.
 async fn after_two_days() -> Desk {
@@ -37,4 +37,8 @@ async fn the_screens_and_their_files_follow_the_form() {
     desk.get("/ui/renewals?period=this-month").await.is(200, "1 seat covers 99% of the time");
     desk.get("/ui/export/renewals.csv?within=30").await.is(200, "\"seat_level\",\"review\"");
     desk.get("/ui/renewals?within=-1").await.is(400, "value=\"-1\"");
+    for place in ["statement?cost=", "statement?for=type:", "statement?period=", "renewals?from=", "renewals?within="] {
+        let page = desk.get(&format!("/ui/{place}{}", encode("\"><script>"))).await;
+        assert!(matches!(page.status, 400 | 404) && !page.text.contains("<script>"), "{place}: {}", page.text);
+    }
 }
