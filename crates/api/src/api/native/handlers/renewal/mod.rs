@@ -116,7 +116,7 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
     let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
         None if peak.is_none() => "No use was recorded in this period.".to_owned(),
         None => format!("Seat time was not measured; {spare}."),
-        Some(0) => format!("No seat was held for 99% of the time; {spare}."),
+        Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
         Some(1) => format!("1 seat covers 99% of the time; {spare}."),
         Some(seats) => format!("{seats} seats cover 99% of the time; {spare}."),
     };
