@@ -18,11 +18,13 @@ mod license;
 mod outlook;
 mod pool;
 mod refusal;
+mod renewal;
 mod request;
 mod seat;
 mod seat_proof;
 mod settings;
 mod source;
+mod statement;
 mod time;
 mod usage;
 
@@ -38,12 +40,14 @@ pub use license::*;
 pub use outlook::*;
 pub use pool::*;
 pub use refusal::*;
+pub use renewal::*;
 pub use request::*;
 pub use seat::*;
 pub use seat_proof::*;
 use serde::{Deserialize, Deserializer, Serialize};
 pub use settings::*;
 pub use source::*;
+pub use statement::*;
 pub use time::*;
 pub use usage::*;
 

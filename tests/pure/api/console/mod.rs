@@ -4,6 +4,7 @@
 mod forms;
 mod owners;
 mod pages;
+mod statements;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
