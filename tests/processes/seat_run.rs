@@ -109,6 +109,43 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
 }
 
 #[test]
+fn a_session_names_its_host_and_program_but_no_arguments() {
+    let cluster = with_seats(1, 1, 60_000);
+    let job = Process::start(&cluster, "run sim -- /bin/sleep 601.5", "");
+    let client = sessions(&cluster, 1)[0]["client"].as_str().expect("a name").to_owned();
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").expect("a host name");
+    assert_eq!(client.split(' ').next(), Some(host.trim()));
+    assert!(!client.contains("601.5"), "{client}");
+    let without_program = client.strip_suffix(" (sleep)").expect("names the program");
+    let list = |format| String::from_utf8(cluster.cli(&["seat", "sessions", "-o", format]).stdout).expect("text");
+    assert!(list("table").contains("WORKERS  HELD FOR  SINCE") && list("table").contains(&client), "{}", list("table"));
+    assert!(list("csv").contains("workers,since,ends,held_ms\n"), "{}", list("csv"));
+    assert!(cluster.cli(&["seat", "release", without_program]).status.success());
+    sessions(&cluster, 0);
+    job.signal("TERM");
+}
+
+#[test]
+fn the_holder_of_one_seat_can_return_it_by_its_type() {
+    let cluster = with_seats(1, 3, 60_000);
+    let user = json!({"name": "other", "password": "another password", "roles": ["seat_holder", "viewer"]});
+    cluster.write("POST", "/api/v1/users", &user);
+    let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "other"}));
+    fs::write(cluster.path("token"), token["token"].as_str().expect("a token")).expect("written");
+    let as_other = |arguments| Process::start(&cluster, arguments, "").code();
+    let errors = || fs::read_to_string(cluster.path("errors")).expect("a file");
+    for _ in 0..2 {
+        cluster.write("POST", "/api/v1/sessions", &json!({"type": "sim"}));
+    }
+    assert_ne!(as_other("return sim"), Some(0));
+    assert!(errors().contains("you have no seat of type sim"), "{}", errors());
+    assert_eq!((as_other("take sim"), as_other("return sim")), (Some(0), Some(0)));
+    let ambiguous = cluster.cli(&["seat", "return", "sim"]);
+    assert!(String::from_utf8_lossy(&ambiguous.stderr).contains("use one of these IDs: 1, 2"), "{ambiguous:?}");
+    assert!(sessions(&cluster, 2).iter().all(|seat| seat["user"] == "admin"));
+}
+
+#[test]
 fn a_job_stops_when_its_wrapper_seat_or_cluster_is_lost() {
     let mut cluster = with_seats(1, 3, 10_000);
     let [killed, mut released, mut cut_off] = ["pid1", "pid2", "pid3"].map(|file| {

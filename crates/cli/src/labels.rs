@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_client::types::{Key, Page, Slave, Token, TokenKind};
+use quartermaster_client::types::{Key, Page, Seat, Slave, Token, TokenKind};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::slave::spelling::{canonical, is_uuid};
 
@@ -106,8 +106,34 @@ pub(super) async fn seat(client: &Client, name: String) -> Result<u64, Failure> 
     if let Ok(id) = name.parse() {
         return Ok(id);
     }
-    let held = client.sessions().await?.into_iter().filter(|seat| seat.user == name || seat.client == name);
+    let held = client.sessions().await?.into_iter().filter(|seat| is_named(seat, &name));
     numbered("seat", &name, held.map(|seat| seat.seat), "seat sessions")
+}
+
+/// Like [`seat`], but if no user or client has this name, returns the caller's own seat of the type with this name.
+pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failure> {
+    if let Ok(id) = name.parse() {
+        return Ok(id);
+    }
+    let (mut found, mut others): (Vec<Seat>, Vec<Seat>) =
+        client.sessions().await?.into_iter().partition(|seat| is_named(seat, &name));
+    others.retain(|seat| seat.product == name);
+    if found.is_empty() && !others.is_empty() {
+        let user = client.whoami().await?.username;
+        found.extend(others.into_iter().filter(|seat| seat.user == user));
+        if found.is_empty() {
+            let failure = Failure::not_found(format!("you have no seat of type {name}"));
+            return Err(failure.hint("see quartermaster seat sessions"));
+        }
+    }
+    numbered("seat", &name, found.iter().map(|seat| seat.seat), "seat sessions")
+}
+
+/// Returns true if `name` is the seat's user or client. The program that `seat run` appends to a client name is
+/// optional, because a scheduler's cleanup script knows only the host and the job.
+fn is_named(seat: &Seat, name: &str) -> bool {
+    let is_program = |rest: &str| rest.is_empty() || (name.contains(' ') && rest.starts_with(" ("));
+    seat.user == name || seat.client.strip_prefix(name).is_some_and(is_program)
 }
 
 fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<u64, Failure> {

@@ -86,7 +86,7 @@ const LISTS: [(&str, &[&str]); 15] = [
         "sessions",
         names!(Seat:
             seat product state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms
-            position estimate_ms
+            position estimate_ms held_ms
         ),
     ),
     ("users", names!(User: name roles groups disabled slave created lock_outs)),

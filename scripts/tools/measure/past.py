@@ -46,6 +46,13 @@ class History:
     def last(self) -> int:
         return int(self.api.get("cluster")["applied_seq"])
 
+    def stable(self, path: str) -> Any:
+        """Returns a response without the field that grows while nothing is written."""
+        answer = self.api.get(path)
+        for item in answer.get("items", []):
+            item.pop("held_ms", None)
+        return answer
+
     def quiet_day(self, number: int) -> None:
         for first in range(0, self.slaves, BATCH):
             slaves = range(first, min(first + BATCH, self.slaves))
@@ -66,7 +73,7 @@ class History:
     def close_day(self) -> None:
         self.api.post("sessions", {"type": "review"})
         while True:
-            last, answers = self.last(), [self.api.get(path) for path in COMPARED]
+            last, answers = self.last(), [self.stable(path) for path in COMPARED]
             if last == self.last():
                 break
         self.answers[last] = answers
@@ -92,7 +99,7 @@ class History:
     def compare(self) -> None:
         for seq, answers in self.answers.items():
             for path, answer in zip(COMPARED, answers, strict=True):
-                if self.api.get(f"{path}?at={seq}") != answer:
+                if self.stable(f"{path}?at={seq}") != answer:
                     raise Problem(f"{path} as of record {seq} is not what was answered then")
         print(f"\nthe answers as of the end of {len(self.answers)} days are those that were given then")
 

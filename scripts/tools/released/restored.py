@@ -45,6 +45,7 @@ DIFFERS = [
     (r"/_nodes/(_all/)?http", r"\.nodes\.[15]", "named by the node's id"),
     (r"/(livez|readyz).*", r"(\.checks)?\[[02]\](\.detail)?", "the last record, and the leader's id"),
     (LEASES, r".*\.(ends|last_beat)", "clients could not send heartbeats: they get one more lease"),
+    (LEASES, r".*\.held_ms", "time has passed since the seats were taken"),
     (r"/api/v1/tokens(\?user=ann)?", r"\.items\[\d\]\.expires", "tokens of seats end with their leases"),
     (r"/api/v1/tokens.*", r"\.items\[\d\]\.last_used", "it has the newest rules, under which a token's use is recorded"),
     (r"/api/v1/seats/review/history.*", r"\.(items|total)", "the day's first lease begins its row"),

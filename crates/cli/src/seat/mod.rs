@@ -30,6 +30,7 @@ Examples:
   quartermaster seat take review --workers 2 --wait 10m --token-out seat.token
   quartermaster seat beat 17
   quartermaster seat return 17
+  quartermaster seat return review
   quartermaster seat release 17
   quartermaster seat queue review
   quartermaster seat reserve review group:lab 5
@@ -70,12 +71,12 @@ pub(super) enum SeatCommand {
     Take(take::Take),
     /// Renew the lease of your session or queue entry
     Beat {
-        /// Session id, user name or client name
+        /// Session id, user name, client name, or the type of which you have one seat
         id: String,
     },
     /// Return your seat, or leave the queue
     Return {
-        /// Session id, user name or client name
+        /// Session id, user name, client name, or the type of which you have one seat
         id: String,
     },
     /// End another user's session or queue entry
@@ -105,7 +106,7 @@ pub(super) enum SeatCommand {
     Rules(Box<change::Rules>),
     /// Borrow your seat for offline use, until a fixed time
     Borrow {
-        /// Session id, user name or client name
+        /// Session id, user name, client name, or the type of which you have one seat
         id: String,
         /// How long to borrow the seat, such as 12h or 7d
         #[arg(long = "for", value_name = "TIME", value_parser = warnings::parse_duration)]
@@ -116,7 +117,7 @@ pub(super) enum SeatCommand {
     },
     /// Get a signed proof that your seat is covered by a vendor's licenses
     Proof {
-        /// Session id, user name or client name
+        /// Session id, user name, client name, or the type of which you have one seat
         id: String,
         /// Random hex digits to include in the proof; omit for a borrowed seat
         #[arg(long, value_name = "HEX")]
@@ -177,7 +178,7 @@ const TYPE: [Field; 22] = [
     ("Reservations", pointer!(SeatType.reservations), Kind::Plain),
 ];
 
-const SESSIONS: [Field; 9] = [
+const SESSIONS: [Field; 10] = [
     ("SEAT", pointer!(Seat.seat), Kind::Plain),
     ("TYPE", pointer!(Seat.product), Kind::Plain),
     ("STATE", pointer!(Seat.state), Kind::Plain),
@@ -187,6 +188,7 @@ const SESSIONS: [Field; 9] = [
     ("WORKERS", pointer!(Seat.workers), Kind::Plain),
     ("SINCE", pointer!(Seat.since), Kind::ExactTime),
     ("ENDS", pointer!(Seat.ends), Kind::ExactTime),
+    ("HELD FOR", pointer!(Seat.held_ms), Kind::Wait),
 ];
 
 const SESSION: [Field; 12] = [
@@ -244,7 +246,12 @@ impl SeatCommand {
                 warnings::unknown(&client, Object::User, holder.as_deref()).await;
                 let request = Request::get(["sessions"]).query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
-                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &SESSIONS)
+                let mut columns = SESSIONS;
+                // A narrow terminal hides the last columns, but programs may read those of a CSV file by position.
+                if !out.is_csv() {
+                    columns[SESSIONS.len() - 3..].rotate_right(1);
+                }
+                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &columns)
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
@@ -262,7 +269,8 @@ impl SeatCommand {
                 Ok(())
             }
             SeatCommand::Release { id, even_borrowed } => {
-                let (client, id) = session(context, id).await?;
+                let client = context.client.connect()?;
+                let id = labels::seat(&client, id).await?;
                 client.release_session(id, &ReleaseRequest { even_borrowed }).await?;
                 out.say(&format!("released {id}"));
                 Ok(())
@@ -318,7 +326,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
 
 async fn session(context: &Context, name: String) -> Result<(Client, u64), Failure> {
     let client = context.client.connect()?;
-    labels::seat(&client, name).await.map(|id| (client, id))
+    labels::own_seat(&client, name).await.map(|id| (client, id))
 }
 
 /// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so a node can only respond 401.

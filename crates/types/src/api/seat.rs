@@ -126,6 +126,9 @@ pub struct Seat {
     pub reservation: Option<String>,
     /// The time at which the session began or the client joined the queue.
     pub since: Timestamp,
+    /// Time for which the seat has been held, in milliseconds. Absent for a queue entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_ms: Option<u64>,
     /// Time that the client waited for the seat, in milliseconds.
     pub waited_ms: Option<u64>,
     /// The time of the client's last heartbeat.

@@ -20,6 +20,7 @@ mod wrapper;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -176,7 +177,7 @@ impl Run {
         request.grace = self.grace.unwrap_or_default();
         request.notice = MAX_NOTICE;
         if request.client.is_empty() {
-            request.client = default_client_name(wrapper);
+            request.client = default_client_name(wrapper, Path::new(&self.program[0]));
         }
         if self.name.is_empty() {
             return Ok(vec![request]);
@@ -279,12 +280,14 @@ async fn terminating_signal(signals: &mut Signals, wrapper: Pid) -> i32 {
     signal_hook::consts::SIGKILL
 }
 
-/// Returns the host name, followed by the scheduler's job id or the wrapper's process id.
-fn default_client_name(wrapper: Pid) -> String {
+/// Returns the host name, the scheduler's job id or the wrapper's process id, and the program's file name. Other users
+/// can see this name, so it omits the program's arguments, which may contain secrets.
+fn default_client_name(wrapper: Pid, program: &Path) -> String {
+    let program = program.file_name().unwrap_or(program.as_os_str()).to_string_lossy();
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let name = match JOB_ID_VARIABLES.iter().find_map(|name| std::env::var(name).ok()) {
-        Some(id) => format!("{host} job {id}"),
-        None => format!("{host} pid {}", wrapper.as_raw_pid()),
+        Some(id) => format!("{host} job {id} ({program})"),
+        None => format!("{host} pid {} ({program})", wrapper.as_raw_pid()),
     };
     name.chars().filter(|letter| !letter.is_control()).take(MAX_NAME_CHARS).collect()
 }
