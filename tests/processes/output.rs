@@ -124,3 +124,19 @@ fn tables_show_times_in_the_time_zone_of_the_cluster() {
     stdout(&offline(&[&["token", "create"], &as_job[..]].concat()));
     assert!(stdout(&offline(&[&["token", "list"], &as_job[..]].concat())).contains(" UTC  "));
 }
+
+#[test]
+fn status_prints_the_forecast_last_and_omits_distant_expiries() {
+    let cluster = Cluster::start(1);
+    for (label, days) in [("sooner", 10), ("later", 60), ("distant", 120)] {
+        let expires = (jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * days)).strftime("%F").to_string();
+        cluster.install(&cluster.signed(&json!({"label": label, "quota": "1GB", "expires": expires})));
+    }
+    let text = stdout(&run(&cluster, "status"));
+    assert_eq!(
+        ["sooner", "later", "distant"].map(|label| text.matches(&format!("icense {label} ")).count()),
+        [1, 1, 0]
+    );
+    assert!(text.lines().last().is_some_and(|line| line.starts_with("Forecast") && line.contains("later")), "{text}");
+    assert!(stdout(&run(&cluster, "status -o json")).contains("License distant"));
+}

@@ -4,7 +4,7 @@ use clap::Args;
 use quartermaster_api::fields::pointer;
 use quartermaster_api::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
 use quartermaster_client::types::{
-    Attention, AttentionItem, Cluster, Forecast, ForecastItem, Identity, Message, Page, Severity, Stack, Topic,
+    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_types::quantity::human;
@@ -131,15 +131,6 @@ impl Overview {
                 format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), human(*quota_bytes)),
             ));
         }
-        let is_listed = |ahead: &ForecastItem| {
-            attention
-                .iter()
-                .any(|item| ahead.text.starts_with(&item.text) || (item.name.is_some() && item.name == ahead.license))
-        };
-        let forecast = self.forecast.iter().flat_map(|forecast| &forecast.items);
-        let mut forecast = forecast.filter(|item| !is_listed(item)).map(|item| item.text.clone());
-        lines.extend(forecast.by_ref().take(MAX_FORECASTS).map(|text| ("Forecast", times::in_text(&text))));
-        lines.extend(forecast.next().map(|_| ("Forecast", "use -o json to see the full forecast".to_owned())));
         for item in attention {
             let head = match item.severity {
                 Severity::Error => "Problem",
@@ -150,6 +141,11 @@ impl Overview {
             lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
             lines.extend(item.command.clone().map(|command| ("", command)));
         }
+        let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
+        let mut forecast = health::upcoming(forecast, attention, self.cluster.time).peekable();
+        lines.extend(forecast.peek().map(|_| ("", String::new())));
+        lines.extend(forecast.by_ref().take(MAX_FORECASTS).map(|item| ("Forecast", times::in_text(&item.text))));
+        lines.extend(forecast.next().map(|_| ("Forecast", "use -o json to see the full forecast".to_owned())));
         lines.into_iter().map(|(head, line)| layout::labelled(head, 12, &plain(&line))).collect()
     }
 }

@@ -3,9 +3,11 @@
 mod attention;
 mod command;
 mod disk;
+mod forecast;
 
 pub use attention::{Advice, attention, item, problems, quoted, sort};
 pub use command::{option, with_name};
+pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 
