@@ -20,6 +20,7 @@ from typing import Any
 
 from compat import parse_time
 from nodes import Clock, local
+from sample_sources import Sources
 
 GB = 1 << 30
 DAYS = 30
@@ -136,6 +137,7 @@ class Sample:
         self.folder: Path = self.builder.folder
         self.renewal = self.folder / "renewal.lic"
         self.holders: list[Any] = []
+        self.sources = Sources(self.fleet.midnight(0))
 
     def up(self, progress: Callable[[str], None]) -> dict[str, Any]:
         """Starts everything, and returns the content of cluster.json."""
@@ -144,6 +146,7 @@ class Sample:
         self.builder.env = {**self.clock.environment, "FAKETIME_NO_CACHE": "1"}
         cluster: dict[str, Any] = self.builder.up(empty=True, progress=progress, alone=lambda keys: self.live(keys, progress))
         self.take_seats()
+        self.sources.keep_reporting([self.builder.api(node) for node in self.builder.nodes])
         self.builder.run("backup", "save", self.folder / "sample.backup", *self.builder.client())
         return cluster
 
@@ -158,10 +161,15 @@ class Sample:
         now = datetime.now(self.fleet.zone)
         hours = [now.replace(minute=0, second=0) - back * HOUR + HOUR * 5 / 6 for back in range(HOURS + 1, 0, -1)]
         days = [self.fleet.midnight(back) + 24 * HOUR - HOUR / 6 for back in range(DAYS, 0, -1)]
-        moments = [day for day in days if day < hours[0]] + hours
+        # The console compares today with the same time of day one week earlier.
+        week_earlier = [now - timedelta(days=7) + ahead * HOUR for ahead in range(8)]
+        moments = sorted([day for day in days if day < hours[0]] + week_earlier + hours)
         for moment, later in pairwise([*moments, now]):
             self.go_to(moment)
             self.api.post("usage", {"reports": [self.fleet.report(slave, moment) for slave in self.fleet.slaves]})
+            self.sources.report(self.api, moment)
+            if moment in hours[-SEATS:]:
+                self.take(hours[-SEATS:].index(moment))
             if later.date() != moment.date():
                 self.use_seats(1 if moment.weekday() >= 5 else self.fleet.chance.randint(2, SEATS))
         local.stop_all([node])
@@ -170,6 +178,7 @@ class Sample:
         self.api.close()
         self.wait_for_time(now)
         self.api.post("usage", {"reports": [self.fleet.next_report(slave) for slave in self.fleet.slaves]})
+        self.sources.report(self.api, datetime.now(self.fleet.zone))
 
     def go_to(self, moment: datetime) -> None:
         self.clock.set(moment)
@@ -231,7 +240,8 @@ class Sample:
 
     def take(self, number: int, queue: bool = False) -> int:
         self.holders[number].close()
-        wish = {"type": SEAT_TYPE, "workers": 2 + number % 3, "queue": queue, "client": f"workstation-{number + 1}"}
+        client = f"workstation-{number + 1} job {4100 + number} ({'mesh' if number % 3 == 2 else 'solve'})"
+        wish = {"type": SEAT_TYPE, "workers": 2 + number % 3, "queue": queue, "client": client}
         return int(self.holders[number].post("sessions", wish)["seat"])
 
     def use_seats(self, count: int) -> None:
@@ -239,9 +249,10 @@ class Sample:
             self.holders[number].call("DELETE", f"sessions/{seat}")
 
     def take_seats(self) -> None:
-        """All are held, two wait, and the last one is refused."""
-        for number in range(len(self.holders)):
+        """All are already held, so two clients wait, and the last one is refused."""
+        for number in range(SEATS, len(self.holders)):
             with contextlib.suppress(local.Refused):
                 self.take(number, queue=number < len(self.holders) - 1)
         for holder in self.holders[:3]:
+            holder.close()
             holder.post("sessions", {"type": "review", "workers": 2})
