@@ -1,4 +1,4 @@
-//! Serves the manual, for the links in alerts and dashboards. It requires neither a login nor a quorum.
+//! Serves the manual, for links in the console, alerts and dashboards. It requires neither a login nor a quorum.
 
 use hyper::StatusCode;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
@@ -43,13 +43,32 @@ impl Manual {
                 *id = Some(anchor(rest).into());
             }
         }
-        let style = assets::address("console.css");
+        let [style, icon] = ["console.css", "icon.svg"].map(assets::address);
         let mut html = format!(
             "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>Quartermaster manual</title><link rel=\"stylesheet\" href=\"{style}\"><main class=\"manual\">"
+         <title>Quartermaster manual</title><link rel=\"stylesheet\" href=\"{style}\">\
+         <link rel=\"icon\" href=\"{icon}\"><header class=\"manual\"><a class=\"brand\" href=\"/ui/manual/\">\
+         <img src=\"{icon}\" alt=\"\" width=\"26\" height=\"26\">Quartermaster manual</a>\
+         <a href=\"/ui/\">Console</a></header><main class=\"manual\">"
         );
         pulldown_cmark::html::push_html(&mut html, events.into_iter());
         Ok(Response::of(StatusCode::OK, "text/html; charset=utf-8", html + "</main></html>"))
+    }
+}
+
+/// Returns the page that explains a screen of the console.
+pub(crate) fn page_about(screen: &str) -> &'static str {
+    match screen {
+        "licenses" => "licensing.md",
+        "pools" => "concepts.md",
+        "usage" => "reporting.md",
+        "seats" => "seats.md",
+        "sources" => "sources.md",
+        "journal" => "journal.md",
+        "cluster" => "operations.md",
+        "people" => "security.md#roles-and-rights",
+        "settings" => "configuration.md#cluster-settings",
+        _ => "console.md",
     }
 }
 

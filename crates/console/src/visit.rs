@@ -151,7 +151,7 @@ impl Visit {
 
     /// Returns a link to the journal records about an object.
     pub(super) fn history(&self, object: &str) -> Option<Link> {
-        self.may(Right::ReadJournal).then(|| Link::new("History", self.page("journal").with("journal.object", object)))
+        self.may(Right::ReadJournal).then(|| Link::new("Journal", self.page("journal").with("journal.object", object)))
     }
 
     /// Returns buttons for those actions on the named object that the user may perform.

@@ -70,6 +70,27 @@ class Day:
             self.open(page)
             self.inspect(page.partition("?")[0] or "today")
 
+    def read_the_manual(self) -> None:
+        """follows each screen's link to the manual"""
+        for page in SCREENS:
+            self.open(page)
+            self.browser.press("Read more in the manual")
+            self.browser.sees("Quartermaster manual")
+            assert self.browser.driver.execute_script("return !location.hash || !!document.querySelector(':target')"), page
+        self.browser.press("Quartermaster manual")
+        self.inspect("manual")
+        self.browser.press("Console")
+
+    def use_a_phone(self) -> None:
+        """sees every screen's link on a phone, and picks a period"""
+        self.open("seat-type?name=review")
+        self.browser.look(PHONE, "light")
+        edges = "return [...document.querySelectorAll('nav li')].map(tab => tab.getBoundingClientRect().right)"
+        assert max(self.browser.driver.execute_script(edges)) <= PHONE
+        self.browser.press("1 year")
+        assert self.browser.find('//*[@aria-current="true"]').text == "1 year"
+        self.browser.look(WIDE, "light")
+
     def install(self) -> None:
         """installs a license from a file that Notepad has saved"""
         file = self.estate.sign({"label": "Acme renewal", "quota": "300GB"})
@@ -339,6 +360,7 @@ class Day:
 
 
 STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
+STEPS += [Day.read_the_manual, Day.use_a_phone]
 STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 

@@ -99,8 +99,4 @@ function keepTyped(form) {
 
 document.querySelectorAll("main form.edit").forEach(keepTyped);
 
-// On a phone the navigation is one scrolling line, so scroll the current screen into view.
-const current = document.querySelector("nav [aria-current]");
-if (current) current.closest("ul").scrollLeft = current.offsetLeft - innerWidth / 3;
-
 if ("live" in document.body.dataset) keepUpToDate();

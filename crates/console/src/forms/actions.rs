@@ -73,7 +73,7 @@ pub(crate) const SEAT_RULES: &[Field] = &[
     field(name!(SeatRules.lease_ms), "Lease", Kind::Span, "How long a session lasts without a heartbeat, such as 5m."),
     field(name!(SeatRules.place_ms), "Queue lease", Kind::Span, "How long a queue entry lasts without a heartbeat."),
     field(name!(SeatRules.borrow_seats), "Borrowable seats", Kind::Number, ""),
-    field(name!(SeatRules.borrow_ms), "Maximum borrow time", Kind::Span, ""),
+    field(name!(SeatRules.borrow_ms), "Maximum borrow time", Kind::Span, "For example, 12h or 7d."),
 ];
 
 pub(crate) const SETTINGS: &[Field] = &{
@@ -233,6 +233,16 @@ const USAGE: &[Action] = &[Action {
 }];
 
 const SEATS: &[Action] = &[
+    Action {
+        subject: Subject::Seat,
+        effect: "The seat goes to the next client in the queue. A program that is still using it may be stopped.",
+        ..action("return-seat", "Return seat", "Return", "returnSession")
+    },
+    Action {
+        subject: Subject::Seat,
+        effect: "You lose your position in the queue.",
+        ..action("leave-queue", "Leave queue", "Leave queue", "returnSession")
+    },
     Action {
         subject: Subject::Seat,
         fields: &[field(

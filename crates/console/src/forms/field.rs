@@ -118,6 +118,9 @@ impl Field {
                 .map_err(|_invalid| format!("`{}` is not a whole number", truncate(text))),
             Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Kind::Span if text == "0" => Ok(0.into()),
+            Kind::Span if duration::missing_unit_warning(text).is_some() => {
+                Err(format!("the unit is missing; write {0}s, {0}m, {0}h or {0}d", truncate(text)))
+            }
             Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
             Kind::Flag => Ok((text == "true").into()),
         };

@@ -1,52 +1,86 @@
 //! The Licenses screen and the page of a single license, with license groups and issuer keys.
 
+use std::collections::BTreeMap;
+
 use quartermaster_api::fields::{name, names};
-use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Term};
+use quartermaster_core::projection::messages::Category;
+use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};
 use quartermaster_types::quantity;
 use serde_json::json;
 
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, words};
+use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, grouped, joined, sentence, words};
 use crate::visit::Visit;
+
+/// Maximum number of licenses that are marked as expiring, which is one page of the API.
+const MAX_EXPIRING: usize = 10_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let groups: api::Page<Group> = visit.api.get(Url::api("groups")).await?;
     let active = groups.items.iter().find(|group| group.active).map(|group| &group.name);
+    let expiring = expiring(visit).await?;
     let licenses = List {
         title: "Installed",
         name: "licenses",
         filters: &[SEARCH, Filter::Choice("state", "State", LicenseState::WORDS)],
         heads: &["License", "State", "Grants", "Expires", "Format"],
         empty: "No licenses yet. Usage is counted, but there is no quota.",
+        sorted_by: "Expires",
         ..List::default()
     };
     let licenses = licenses.section(visit, |license: &License| {
         let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
         let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
+        let state = match expiring.get(&license.id) {
+            Some(_) => expires_soon(),
+            None if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
+            None => state(license),
+        };
         vec![
             link(visit, name(license), &license.id).note(&license.owner),
-            if is_idle { Cell::badge(Tone::Info, "valid").note("Its group is not active") } else { state(license) },
+            state,
             gives(visit, license),
             visit.clock.end(license.expires),
             Cell::text(words(&license.format)),
         ]
     });
-    let rows = groups.items.iter().map(|group| {
-        let state = if group.active {
-            Cell::badge(Tone::Good, "active")
-        } else {
-            Cell::links(visit.actions(&["activate-group"], &group.name))
-        };
-        vec![Cell::text(&group.name), Cell::names(&group.stacks), state]
-    });
-    let groups = Table::new(&["Group", "Stacks", "State"], rows).or("No groups yet.");
     Ok(Page::new("licenses", "Licenses")
         .links(visit.actions(&["install-license"], ""))
         .section(licenses.await)
-        .section(Section::new("Groups").half().block(groups))
+        .section(group_section(visit, &groups.items).half())
         .section(keys(visit).await.half()))
+}
+
+/// Returns the warnings about licenses that expire soon without a renewal, by license id.
+async fn expiring(visit: &Visit) -> Result<BTreeMap<String, String>> {
+    let url = Url::api("messages").with("category", Category::LicenseExpiring.name()).with("plain", true);
+    let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_EXPIRING)).await?;
+    Ok(messages.items.into_iter().filter_map(|message| Some((message.license?, message.text))).collect())
+}
+
+fn expires_soon() -> Cell {
+    Cell::badge(Tone::Warning, "expires soon")
+}
+
+/// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.
+fn group_section(visit: &Visit, groups: &[Group]) -> Section {
+    let (used, unused): (Vec<&Group>, Vec<&Group>) =
+        groups.iter().partition(|group| group.active || !group.stacks.is_empty());
+    let activate = |group: &Group| Cell::links(visit.actions(&["activate-group"], &group.name));
+    let used = used.into_iter().map(|group| {
+        let state = if group.active { Cell::badge(Tone::Good, "active") } else { Cell::badge(Tone::Info, "inactive") };
+        let actions = if group.active { Cell::links(Vec::new()) } else { activate(group) };
+        vec![Cell::text(&group.name), Cell::names(&group.stacks), state, actions]
+    });
+    let unused = (!unused.is_empty()).then(|| {
+        let rows = unused.iter().map(|&group| vec![Cell::text(&group.name), activate(group)]);
+        let summary = format!("{} without a license", quantity::counted(unused.len() as u64, "group"));
+        Block::Collapsed(summary, Table::new(&["Group", "Actions"], rows))
+    });
+    let used = Table::new(&["Group", "Stacks", "State", "Actions"], used).or("No group has a license.");
+    Section::new("Groups").block(used).blocks(unused)
 }
 
 async fn keys(visit: &Visit) -> Section {
@@ -74,10 +108,13 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     // The API's `issue` field identifies the series that all issues of a license share.
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &all[name]));
+    let warning = expiring(visit).await?.remove(id);
+    let state = if warning.is_some() { expires_soon() } else { state(&license) };
     let page = Page::new("licenses", name(&license))
+        .notice(warning.map(|text| Notice::new(Tone::Warning, sentence(&text))))
         .links(visit.history(id))
         .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
-        .section(Section::new("License").half().block(facts(visit, &license)))
+        .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)));
     let terms = all[name!(License.terms)].as_array().into_iter().flatten();
     Ok(terms.filter_map(|term| term.as_object()).fold(page, |page, term| {
@@ -88,10 +125,14 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
 }
 
 pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
+    facts_with(visit, license, state(license))
+}
+
+fn facts_with(visit: &Visit, license: &License, state: Cell) -> Block {
     Block::facts([
         ("Label", Cell::text(&license.label)),
         ("Owner", Cell::text(&license.owner)),
-        ("State", state(license)),
+        ("State", state),
         ("Grants", gives(visit, license)),
         ("Starts", visit.clock.time(license.starts)),
         ("Expires", visit.clock.end(license.expires)),

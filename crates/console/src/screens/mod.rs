@@ -5,6 +5,7 @@ mod cluster;
 mod journal;
 pub(super) mod licenses;
 mod people;
+mod period;
 mod pools;
 mod seats;
 mod settings;
@@ -12,6 +13,7 @@ mod sources;
 mod today;
 mod top;
 mod usage;
+mod week_earlier;
 
 use futures_util::FutureExt as _;
 use quartermaster_core::domain::account::user::Right;

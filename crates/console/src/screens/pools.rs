@@ -68,7 +68,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .links(visit.history(name))
         .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
-        .section(Section::new("Last 30 days").links(more).block(usage::of_pool(visit, name).await))
+        .section(usage::of_pool(visit, name).await.links(more))
         .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
         .section(of_slaves)
         .section(of_sourcetypes)
@@ -94,7 +94,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         .links(visit.history(id))
         .links(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
         .section(Section::new("Slave").half().block(Block::facts(facts)))
-        .section(Section::new("Last 30 days").half().block(usage::of_slave(visit, id).await)))
+        .section(usage::of_slave(visit, id).await.half()))
 }
 
 /// Lists the slaves of one pool, or all slaves if `pool` is empty.

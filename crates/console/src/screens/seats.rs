@@ -5,18 +5,21 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{self as api, JournalPage, Seat, SeatDay, SeatState, SeatType};
 use serde_json::json;
 
+use super::period::{self, Period};
 use super::{journal, usage};
 use crate::api::Result;
 use crate::forms::SEAT_RULES;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Chart, Notice, Page, Section, Table, Tone, Unit};
+use crate::view::{Block, Cell, Chart, Notice, Page, Section, Table, Tone, Unit, grouped};
 use crate::visit::Visit;
 
 pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Free", "Reserved", "Borrowed", "Workers"];
 pub(super) const NO_SEATS: &str = "No license grants seats.";
 /// Number of recent refusals that are shown.
 const MAX_REFUSALS: usize = 10;
+/// Number of days before today that are searched for refusals.
+const REFUSAL_DAYS: u16 = 29;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
@@ -44,15 +47,9 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
 }
 
 pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
-    let url = Url::api("seats").join(visit.name()?);
-    let seats: SeatType = visit.api.get(url.clone()).await?;
+    let seats: SeatType = visit.api.get(Url::api("seats").join(visit.name()?)).await?;
     let name = &seats.product;
-    let (from, to) = (visit.clock.days_ago(usage::MONTH), visit.clock.days_ago(0));
-    let history: api::Page<SeatDay> = visit.api.get(url.join("history").with("from", from)).await?;
-    let chart = |title, series, values: fn(&SeatDay) -> (Vec<u64>, Option<u64>)| {
-        let bars = usage::daily_bars(from, to, |date| history.items.iter().find(|day| day.day == date).map(values));
-        Section::new(title).half().block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
-    };
+    let (peaks, denials) = history(visit, name).await?;
     let all = json!(seats.rules);
     let names_others = |rule: &str| [name!(SeatRules.allow), name!(SeatRules.deny)].contains(&rule);
     let rules = SEAT_RULES
@@ -69,12 +66,33 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .links(visit.history(name))
         .links(visit.actions(&["reserve-seats", "limit-seats"], name))
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
-        .section(chart("Peak by day", "Peak", |day| (vec![day.peak_used], Some(day.count))))
-        .section(chart("True denials by day", "True denials", |day| (vec![day.true_denials], None)))
         .section(sessions(visit, name).await)
+        .section(peaks)
+        .section(denials)
         .section(refusals(visit, name).await)
         .section(Section::new("Limits").half().block(Block::facts(rules)))
         .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations))))
+}
+
+/// Charts the daily peaks of the selected period and, if there were any, its true denials.
+async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Section>)> {
+    let Period { from, to } = Period::of(visit);
+    let url = Url::api("seats").join(seat_type).join("history").with("from", from).with("to", to);
+    let days = visit.api.get::<api::Page<SeatDay>>(url).await?.items;
+    let chart = |title, series, values: fn(&SeatDay) -> (Vec<u64>, Option<u64>)| {
+        let bars = usage::daily_bars(from, to, |date| days.iter().find(|day| day.day == date).map(values));
+        Section::new(title).block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
+    };
+    let mut peaks = chart("Peak by day", "Peak", |day| (vec![day.peak_used], Some(day.count)));
+    peaks.note = match days.iter().filter(|day| day.peak_used > 0).max_by_key(|day| day.peak_used) {
+        Some(day) => format!("at most {} of {}", grouped(day.peak_used), grouped(day.count)),
+        None => "no seat was used".to_owned(),
+    };
+    let has_denials = days.iter().any(|day| day.true_denials > 0);
+    let denials =
+        has_denials.then(|| chart("True denials by day", "True denials", |day| (vec![day.true_denials], None)));
+    let none = (!has_denials).then_some(Block::Empty("There were no true denials in this period."));
+    Ok((peaks.presets(period::presets(visit)).blocks(none), denials))
 }
 
 /// Lists the holders and the queue of one seat type, or of all types if `seat_type` is empty.
@@ -84,7 +102,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         name: "sessions",
         only: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
-        heads: &["User", "Type", "State", "From", "Since", "Last heartbeat", "Expires", "Actions"],
+        heads: &["User", "Type", "State", "Client", "Held for", "Last heartbeat", "Lease ends", "Actions"],
         empty: if visit.may(Right::View) {
             "No seats are held or queued."
         } else {
@@ -95,20 +113,26 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let row = |seat: &Seat| {
         let state = match seat.state {
             SeatState::Waiting => {
-                Cell::badge(Tone::Warning, "waiting").note(format!("Position {}", seat.position.unwrap_or(0)))
+                let (position, since) = (seat.position.unwrap_or(0), visit.clock.minute(seat.since));
+                Cell::badge(Tone::Warning, "waiting").note(format!("Position {position}, since {since}"))
             }
             SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
             other => Cell::badge(Tone::Good, other.as_str()),
+        };
+        let action = match seat.state {
+            _ if seat.user != visit.identity.username => "release-seat",
+            SeatState::Waiting => "leave-queue",
+            _ => "return-seat",
         };
         vec![
             Cell::text(&seat.user),
             visit.named("seat-type", &seat.product),
             state,
-            Cell::text(&seat.address).note(&seat.client),
-            visit.clock.relative(seat.since),
+            Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),
+            seat.held_ms.map_or(Cell::text(""), |ms| Cell::span(ms, seat.since)),
             visit.clock.relative(seat.last_beat),
             visit.clock.relative(seat.ends),
-            Cell::links(visit.actions(&["release-seat"], &seat.seat.to_string())),
+            Cell::links(visit.actions(&[action], &seat.seat.to_string())),
         ]
     };
     list.section(visit, row).await
@@ -119,7 +143,7 @@ async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
         return None;
     }
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
-    let url = url.with("from", visit.clock.days_ago(usage::MONTH)).with("before", u64::MAX).with("limit", MAX_REFUSALS);
+    let url = url.with("from", visit.clock.days_ago(REFUSAL_DAYS)).with("before", u64::MAX).with("limit", MAX_REFUSALS);
     let table = |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("No recent refusals.");
     Some(Section::new("Recent refusals").block(visit.api.get(url).await.map(table)))
 }

@@ -6,14 +6,12 @@ use quartermaster_types::api::{
     self as api, Source, SourceDay, SourceLicense, SourceMeter, SourceState, WatchedLicense, amount_text,
 };
 
+use super::period::{self, Period};
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
 use crate::view::{Bar, Block, Cell, Chart, Page, Section, Table, Tone, Unit, joined, words};
 use crate::visit::Visit;
-
-/// Number of days in a chart.
-const DAYS: u16 = 30;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let licenses = List {
@@ -81,7 +79,8 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
 /// Charts a meter's daily values. Days without a reading are omitted.
 async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
     let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
-    let days: api::Page<SourceDay> = visit.api.get(url.with("from", visit.clock.days_ago(DAYS - 1))).await?;
+    let Period { from, to } = Period::of(visit);
+    let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
     let bar = |one: &SourceDay| Bar {
         names: (one.day.to_string(), one.day.0.format("%m-%d").to_string()),
         parts: vec![one.used],
@@ -89,9 +88,9 @@ async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Sec
     };
     let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, "Daily peak") };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
-    let section = Section::new(&format!("{}: days with readings", meter.name));
+    let section = Section::new(&format!("{}: days with readings", meter.name)).presets(period::presets(visit));
     Ok(if bars.is_empty() {
-        section.block(Block::text("There were no readings in the last 30 days."))
+        section.block(Block::text("There were no readings in this period."))
     } else {
         section.block(Block::Chart(Chart::new(title, unit, &[&meter.name], &bars)))
     })

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use quartermaster_api::health;
 use quartermaster_types::api::{
     self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };
@@ -10,7 +11,7 @@ use super::{attention, licenses, pools, seats, usage};
 use crate::api::Result;
 use crate::list::{Filter, List};
 use crate::url::Url;
-use crate::view::{Block, Cell, Link, Notice, Page, Section, Step, Table, Tone, sentence};
+use crate::view::{Block, Cell, Link, Page, Section, Step, Table, Tone, sentence};
 use crate::visit::Visit;
 
 /// Number of rows in each short list.
@@ -52,13 +53,13 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         )
         .section(Section::new("Seats").half().block(held.or(seats::NO_SEATS)))
         .section(Section::new("Last 48 hours").block(usage::hours(visit).await))
-        .section(Section::new("Forecast").block(forecast(visit).await)))
+        .section(forecast(visit).await))
 }
 
 fn needs_attention(visit: &Visit) -> Option<Section> {
     let items = visit.attention.as_ref()?;
     if items.is_empty() {
-        return Some(Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention."))));
+        return Some(Section::new("").block(Block::Empty("Nothing needs attention.")));
     }
     let section = Section::new("Needs attention").links([Link::new("Show all", visit.page("messages"))]);
     Some(section.block(Block::Table(attention::table(visit, items))))
@@ -116,12 +117,20 @@ fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
     vec![level, Cell::text(sentence(&message.text)), about]
 }
 
-async fn forecast(visit: &Visit) -> Result<Block> {
+/// Lists what will run out soon but does not need attention yet. The section is omitted if there is nothing to list.
+async fn forecast(visit: &Visit) -> Option<Section> {
+    let section = Section::new("Forecast");
     if visit.age.is_some() && !visit.is_historical() {
-        return Ok(Block::Empty("The forecast is unavailable while the cluster cannot accept reports."));
+        return Some(
+            section.block(Block::Empty("The forecast is unavailable while the cluster cannot accept reports.")),
+        );
     }
-    let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
-    let rows = forecast.items.iter().take(2 * SHORT_LIST_ROWS).map(|item| {
+    let forecast: Forecast = match visit.api.get(Url::api("forecast")).await {
+        Ok(forecast) => forecast,
+        Err(problem) => return Some(section.block(problem)),
+    };
+    let upcoming = health::upcoming(&forecast.items, visit.attention.as_deref().unwrap_or_default(), visit.clock.now);
+    let rows = upcoming.take(2 * SHORT_LIST_ROWS).map(|item| {
         let name = &item.name;
         let about = match item.kind {
             ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),
@@ -131,7 +140,8 @@ async fn forecast(visit: &Visit) -> Result<Block> {
         };
         vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
     });
-    Ok(Table::new(&["Runs out", "Forecast", "Details"], rows).or("Nothing is forecast to run out at the current rate."))
+    let rows: Vec<Vec<Cell>> = rows.collect();
+    (!rows.is_empty()).then(|| section.block(Block::Table(Table::new(&["Runs out", "Forecast", "Details"], rows))))
 }
 
 /// Shows the items of the "Needs attention" card, followed by all the messages that the card summarizes.

@@ -3,6 +3,7 @@
 use quartermaster_types::api::{Date, UsageTop, UsageTopRow};
 
 use super::usage;
+use super::week_earlier::WeekEarlier;
 use crate::url::Url;
 use crate::view::{Block, Cell, Control, Form, Input, Link, Section, Table};
 use crate::visit::Visit;
@@ -19,6 +20,10 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
         Ok(top) => top,
         Err(problem) => return Section::new(title).block(problem),
     };
+    let is_today = top.day == visit.clock.days_ago(0);
+    let can_compare = is_today && top.rows.iter().any(|row| row.before_bytes.is_some());
+    let earlier = if can_compare { WeekEarlier::read(visit, by, pool).await } else { None };
+    let before = |row: &UsageTopRow| if is_today { earlier.as_ref()?.bytes(&row.name) } else { row.before_bytes };
     let known = |bytes: Option<u64>| bytes.map_or(Cell::figure(""), Cell::bytes);
     let row = |row: &UsageTopRow| {
         vec![
@@ -26,13 +31,13 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
             Cell::part(row.used_bytes, row.share_permille),
             known(row.average_bytes),
             known(row.peak_bytes),
-            row.before_bytes.map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
+            before(row).map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
         ]
     };
     let heads = [head, "Used", "Average", "Highest", "Change"];
     let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
     let mut section = Section::new(title).block(table.or("No usage was reported on this day."));
-    section.note = if top.day == visit.clock.days_ago(0) { "today".to_owned() } else { top.day.to_string() };
+    section.note = if is_today { "today so far".to_owned() } else { top.day.to_string() };
     section
 }
 

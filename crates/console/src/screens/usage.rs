@@ -4,10 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::projection::pool_usage::MAX_CLOSED_DAYS;
 use quartermaster_types::api::{Date, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow};
 
+use super::period::{self, Period};
 use super::{pools, top};
-use crate::api::Result;
+use crate::api::{Problem, Result};
 use crate::forms;
 use crate::url::Url;
 use crate::view::{
@@ -19,13 +21,11 @@ const DIMENSIONS: [&str; 7] = ["pool", "stack", "slave", "sourcetype", "host", "
 /// The dimensions that are recorded per pool.
 const IN_POOLS: [&str; 2] = ["sourcetype", "slave"];
 /// The API's name for usage that is not tracked individually.
-const OTHER: &str = "(other)";
+pub(super) const OTHER: &str = "(other)";
 /// The label for an empty name.
 const NO_NAME: &str = "(none given)";
 /// Number of hours in a chart.
 const HOURS: u64 = 48;
-/// Number of days before today at which a chart starts.
-pub(super) const MONTH: u16 = 29;
 /// Maximum number of names with their own color.
 const MAX_SERIES: usize = 5;
 /// Maximum number of names that are fetched per day. Smaller ones are counted under "All others" for that day.
@@ -38,11 +38,12 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let pool = visit.param("pool").trim();
     let offered = if pool.is_empty() { &DIMENSIONS[..] } else { &IN_POOLS[..] };
     let by = offered.iter().copied().find(|by| *by == visit.param("by")).unwrap_or(offered[0]);
-    let day = |name, ago| match visit.param(name) {
-        "" => visit.clock.days_ago(ago).to_string(),
+    let day = |name, default: Date| match visit.param(name) {
+        "" => default.to_string(),
         day => day.to_owned(),
     };
-    let (from, to) = (day("from", MONTH), day("to", 0));
+    let period = Period::of(visit);
+    let (from, to) = (day("from", period.from), day("to", period.to));
     let query = |url: Url| url.with("by", by).with("pool", pool).with("from", &from).with("to", &to);
     let inputs = vec![
         Input::new("pool", "Pool", forms::pool_control(visit, true).await).value(pool),
@@ -50,7 +51,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Input::new("from", "From", Control::Line("date")).value(&from),
         Input::new("to", "To", Control::Line("date")).value(&to),
     ];
-    let days = Section::new("By day").block(Form::get(visit.here(), inputs, "Show"));
+    let days = Section::new("By day").presets(period::presets(visit)).block(Form::get(visit.here(), inputs, "Show"));
     let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
     let history: UsageHistory = match visit.api.get(query(Url::api("usage/days")).with("limit", MAX_NAMES)).await {
         Ok(history) => history,
@@ -128,29 +129,42 @@ fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
     bytes.fold(0, u64::saturating_add)
 }
 
-/// The last month of a pool, by sourcetype where the cluster keeps that.
-pub(super) async fn of_pool(visit: &Visit, name: &str) -> Result<Block> {
-    if !visit.rules.counts_usage_by_pool() {
-        return of_one(visit, "pool", name).await;
+/// Charts a pool's usage, split by sourcetype if the cluster keeps that for the selected period.
+pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
+    let period = Period::of(visit);
+    let age = (visit.clock.days_ago(0).0 - period.from.0).num_days();
+    let is_split = visit.rules.counts_usage_by_pool() && usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
+    let chart = async {
+        if !is_split {
+            return Ok(of_one(&days(visit, period, "pool", ("name", name)).await?));
+        }
+        let history = days(visit, period, "sourcetype", ("pool", name)).await?;
+        Ok::<_, Problem>(split(&history, &quotas(visit, &history, name).await?))
+    };
+    Section::new("By day").presets(period::presets(visit)).block(chart.await)
+}
+
+/// Charts a slave's usage.
+pub(super) async fn of_slave(visit: &Visit, id: &str) -> Section {
+    let section = Section::new("By day").presets(period::presets(visit));
+    match days(visit, Period::of(visit), "slave", ("name", id)).await {
+        Ok(history) => section.block(of_one(&history)).blocks(forgotten(&history)),
+        Err(problem) => section.block(problem),
     }
-    let url = Url::api("usage/days").with("by", "sourcetype").with("pool", name).with("limit", MAX_NAMES);
-    let history: UsageHistory = visit.api.get(url.with("from", visit.clock.days_ago(MONTH))).await?;
-    Ok(split(&history, &quotas(visit, &history, name).await?))
 }
 
-/// The last month of a slave.
-pub(super) async fn of_slave(visit: &Visit, id: &str) -> Result<Block> {
-    of_one(visit, "slave", id).await
+/// Fetches daily usage. `only` is the parameter that selects a name or a pool, with its value.
+async fn days(visit: &Visit, period: Period, by: &str, only: (&str, &str)) -> Result<UsageHistory> {
+    let url = Url::api("usage/days").with("by", by).with(only.0, only.1).with("limit", MAX_NAMES);
+    visit.api.get(url.with("from", period.from).with("to", period.to)).await
 }
 
-async fn of_one(visit: &Visit, by: &str, name: &str) -> Result<Block> {
-    let url = Url::api("usage/days").with("by", by).with("name", name).with("from", visit.clock.days_ago(MONTH));
-    let history: UsageHistory = visit.api.get(url).await?;
+fn of_one(history: &UsageHistory) -> Block {
     let bars = daily_bars(history.from, history.to, |date| {
         let rows = &history.days.iter().find(|day| day.day == date)?.rows;
         Some((vec![sum(rows.iter().map(|row| row.used_bytes))], rows.first()?.quota_bytes))
     });
-    Ok(volume_chart("Volume by day", &["Used"], &bars))
+    volume_chart("Volume by day", &["Used"], &bars)
 }
 
 /// A bar for each day of a period. `values` gives parts and limit of a day that the API knows.

@@ -13,10 +13,12 @@ use crate::url::Url;
 
 /// Maximum length of a text on a page. Exports are not truncated.
 const MAX_TEXT_CHARS: usize = 1_000;
+/// The text shown in place of an empty value.
+const MISSING: &str = "–";
 /// The percentage at which a meter turns to a warning.
 const NEARLY_FULL: u128 = 80;
 
-/// The severity of a state. It selects a color and a symbol, and is always accompanied by text.
+/// The severity of a state, which is always accompanied by text. Only warnings and errors get a color and a symbol.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
     #[default]
@@ -88,7 +90,7 @@ enum Look {
 impl Cell {
     pub(crate) fn text(text: impl AsRef<str>) -> Cell {
         let text = text.as_ref();
-        Cell { text: if text.is_empty() { "–".to_owned() } else { readable(text) }, ..Cell::default() }
+        Cell { text: if text.is_empty() { MISSING.to_owned() } else { readable(text) }, ..Cell::default() }
     }
 
     pub(crate) fn names(names: impl IntoIterator<Item = impl ToString>) -> Cell {
@@ -141,6 +143,11 @@ impl Cell {
     /// A moment in some words, and in RFC 3339.
     pub(super) fn time(text: &str, exact: Timestamp) -> Cell {
         Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }.amount(exact.millis())
+    }
+
+    /// Shows a duration in milliseconds, with its start on hover.
+    pub(crate) fn span(ms: u64, start: Timestamp) -> Cell {
+        Cell::time(&duration::rough(ms / 1_000), start).amount(ms)
     }
 
     pub(crate) fn badge(tone: Tone, text: &str) -> Cell {
@@ -212,6 +219,10 @@ impl Cell {
             Look::Links(_) => "buttons",
             _ => "",
         }
+    }
+
+    fn is_missing(&self) -> bool {
+        self.text == MISSING && self.note.is_empty()
     }
 
     pub(super) fn is_blank(&self) -> bool {

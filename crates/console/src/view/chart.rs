@@ -108,7 +108,12 @@ impl Chart {
                 y -= height;
                 chart.rectangles.push(Rectangle { x, y, width, height, series, title });
             }
-            chart.lines.extend(near(bar).map(|limit| (left, left + place, 100.0 - percent(limit))));
+            let continues = nth > 0 && bars[nth - 1].limit == bar.limit;
+            match (near(bar), chart.lines.last_mut()) {
+                (Some(_), Some((_, right, _))) if continues => *right = left + place,
+                (Some(limit), _) => chart.lines.push((left, left + place, 100.0 - percent(limit))),
+                (None, _) => {}
+            }
             if (bars.len() - 1 - nth).is_multiple_of(bars.len().div_ceil(LABELS)) {
                 chart.x_labels.push((left + place / 2.0, bar.names.1.clone()));
             }

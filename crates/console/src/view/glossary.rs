@@ -6,17 +6,18 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_types::api::Role;
 
-const DEFINITIONS: [(&str, &str); 19] = [
+const DEFINITIONS: [(&str, &str); 20] = [
     ("Used", "Bytes used on that day, and their share of the total."),
     ("Average", "Average daily usage over the previous 30 days. Days without data for this item are excluded."),
     ("Highest", "The highest daily usage in the previous 30 days."),
-    ("Change", "Change in usage compared with the whole of the same day one week earlier."),
+    ("Change", "Change in usage from one week earlier. Today is compared up to the same time of day."),
     ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
     ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
     ("Days over", "Completed days in the license's warning window on which the pool exceeded its quota."),
     ("Warnings", "Days in the license's warning window on which the slave got a warning. Too many cause a violation."),
     ("Slaves", "Slaves that were in the pool at their last report."),
     ("Held", "Seats in use, including borrowed ones, out of the licensed total."),
+    ("Held for", "The time since the seat was granted."),
     ("Waiting", "Clients in the queue for a seat."),
     ("Borrowed", "Held seats that are borrowed for offline use. Their proofs stay valid until they expire."),
     ("Reserved", "Free seats that are reserved for a user or a group."),

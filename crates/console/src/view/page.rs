@@ -10,8 +10,8 @@ use super::cell::readable;
 use super::glossary::Term;
 use super::{Cell, Chart, Clock, Form, Link, Notice, Table};
 use crate::api::{Problem, Result};
-use crate::assets;
 use crate::url::Url;
+use crate::{assets, manual};
 
 #[derive(Default)]
 pub(crate) struct Page {
@@ -35,6 +35,7 @@ pub(crate) struct Section {
     title: String,
     /// A short note next to the title.
     pub(crate) note: String,
+    presets: Vec<Preset>,
     links: Vec<Link>,
     blocks: Vec<Block>,
     is_half: bool,
@@ -54,8 +55,17 @@ pub(crate) enum Block {
     Links(Vec<Link>),
     Notice(Notice),
     Table(Table),
+    /// A table that is collapsed to this summary until the reader opens it.
+    Collapsed(String, Table),
     Chart(Chart),
     Form(Form),
+}
+
+/// A link that selects the period of a chart.
+pub(crate) struct Preset {
+    pub(crate) label: &'static str,
+    pub(crate) url: Url,
+    pub(crate) is_current: bool,
 }
 
 /// One thing to do.
@@ -155,6 +165,11 @@ impl Page {
         self.screen == Some(screen)
     }
 
+    /// Returns the page of the manual that explains this screen, unless this is an error page.
+    fn topic(&self) -> Option<&'static str> {
+        self.screen.map(manual::page_about)
+    }
+
     /// The definitions of the numbers on this page.
     fn definitions(&self) -> BTreeMap<&str, &'static str> {
         let terms = self.sections.iter().flat_map(|section| &section.blocks).flat_map(|block| match block {
@@ -191,6 +206,10 @@ impl Section {
     pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Section {
         self.links.extend(links);
         self
+    }
+
+    pub(crate) fn presets(self, presets: Vec<Preset>) -> Section {
+        Section { presets, ..self }
     }
 
     pub(crate) fn block(self, block: impl Into<Block>) -> Section {

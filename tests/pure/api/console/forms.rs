@@ -286,3 +286,17 @@ async fn reducing_retention_requires_a_preview() {
     preview.is(200, "from 35 to 4");
     assert_eq!(desk.read("settings").await["retention_days"], 35);
 }
+
+#[tokio::test]
+async fn a_duration_needs_a_unit() {
+    let desk = Desk::new().await;
+    let lease = desk.read("seats/review").await["rules"]["lease_ms"].clone();
+    for (form, field) in
+        [("limit-seats?name=review", "lease_ms"), ("create-token", "ttl_ms"), ("edit-settings", "lockout_ms")]
+    {
+        let page = desk.send(&desk.get(&format!("/ui/do/{form}")).await, &[(field, "90")]).await;
+        page.is(400, "the unit is missing; write 90s, 90m, 90h or 90d");
+        assert_eq!(page.form()[field], "90");
+    }
+    assert_eq!(desk.read("seats/review").await["rules"]["lease_ms"], lease);
+}

@@ -2,6 +2,7 @@
 //! browser or several nodes are in `scripts/tools/console/console_check.py`.
 
 mod forms;
+mod overview;
 mod pages;
 
 use std::collections::BTreeMap;

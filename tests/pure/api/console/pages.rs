@@ -6,14 +6,18 @@ use serde_json::{Value, json};
 
 use super::{Answer, Desk, OURS, PASSWORD, between, encode, unescape};
 
-/// Every page that links lead to from this one, but for those of another moment.
+/// Every page that links lead to from this one, except for the manual and pages of another moment.
 async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
     let moment = |target: &str| between(target, "at=", "&").next().map(str::to_owned);
     let (mut pages, mut open) = (BTreeMap::new(), vec![first.to_owned()]);
     while let Some(target) = open.pop() {
-        if target.starts_with("/ui/") && moment(&target) == moment(first) && !pages.contains_key(&target) {
+        let is_console = target.starts_with("/ui/") && !target.starts_with("/ui/manual/");
+        if is_console && moment(&target) == moment(first) && !pages.contains_key(&target) {
             let page = desk.get(&target).await;
-            open.extend(between(&page.text, " href=\"", "\"").map(unescape));
+            // Combining every period with every sort order would multiply the number of pages.
+            if !target.contains("period=") {
+                open.extend(between(&page.text, " href=\"", "\"").map(unescape));
+            }
             pages.insert(target, page);
         }
     }
@@ -68,7 +72,7 @@ async fn every_link_works_and_names_are_escaped() {
 async fn odd_parameters_break_no_page() {
     let desk = Desk::new().await;
     let places = "?at pool?name license?name record?name seat-type?name user?name pools?slaves.search pools?pools.after \
-                  usage?from usage?to usage?by journal?journal.from journal?journal.after journal?journal.kind ?done \
+                  usage?from usage?to usage?by usage?period journal?journal.from journal?journal.after journal?journal.kind ?done \
                   do/set-policy?name do/revoke-token?name do/remove-node?name export/usage.csv?to export/journal.csv?from";
     let long = "é".repeat(4_000);
     for place in places.split(' ') {

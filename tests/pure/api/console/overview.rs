@@ -1,0 +1,159 @@
+//! What the console emphasizes and omits, and the periods that it compares.
+
+use serde_json::json;
+
+use super::super::fixture::{BEGIN, stamp};
+use super::{Answer, Desk, PASSWORD, between};
+
+const HOUR: u64 = 3_600_000;
+const DAY: u64 = 24 * HOUR;
+
+impl Desk {
+    /// Moves the clock to this long after 2026-11-22 10:00 UTC, and signs in again.
+    async fn go_to(&mut self, elapsed_ms: u64) {
+        self.cluster.in_memory.set_time(stamp(BEGIN + elapsed_ms));
+        self.sign_in("admin").await;
+    }
+
+    async fn report(&self, sequence: u64, gigabytes: u64) {
+        let report = json!({"slave": "web-1", "sequence": sequence, "rows": [{"bytes": gigabytes << 30}]});
+        assert_eq!(self.api("POST", "usage", report).await["results"][0]["status"], "accepted");
+    }
+}
+
+impl Answer {
+    #[track_caller]
+    fn section(&self, title: &str) -> &str {
+        let heading = format!("<h2><bdi>{title}</bdi>");
+        let found = between(&self.text, "<section", "</section>").find(|section| section.contains(&heading));
+        found.unwrap_or_else(|| panic!("no section {title}: {}", self.text))
+    }
+
+    /// Returns the first and the last day in the table of the page's first chart.
+    fn charted_days(&self) -> [&str; 2] {
+        let table = between(&self.text, "Show as a table", "</details>").next().expect("a chart");
+        let days: Vec<&str> = between(table, "<bdi>2026-", "<").collect();
+        [days[days.len() - 1], days[0]]
+    }
+}
+
+fn rows(section: &str) -> Vec<&str> {
+    between(section, "<tr><td", "</tr>").collect()
+}
+
+#[tokio::test]
+async fn a_license_is_marked_until_it_is_renewed() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Later", "quota": "1GB", "expires": "2027-01-15T00:00:00Z"})).await;
+    desk.install(json!({"label": "Sooner", "quota": "50GB", "expires": "2026-12-10T00:00:00Z"})).await;
+    let page = desk.get("/ui/licenses").await;
+    let installed = rows(page.section("Installed"));
+    assert!(installed[0].contains("Sooner") && installed[0].contains("badge warning\">Expires soon"), "{installed:?}");
+    assert!(installed[1].contains("Later") && installed[1].contains(">Valid<"), "{installed:?}");
+    let id = desk.read("licenses?search=Sooner").await["items"][0]["id"].clone();
+    let own = desk.get(&format!("/ui/license?name={}", id.as_str().unwrap())).await;
+    own.is(200, "Expires soon");
+    assert!(between(&own.text, "class=\"notices\"", "</div>").any(|text| text.contains("from 151 GB to 101 GB")));
+
+    desk.install(json!({"label": "Renewal", "quota": "50GB", "starts": "2026-12-10T00:00:00Z"})).await;
+    assert!(!desk.get("/ui/licenses").await.text.contains("Expires soon"));
+}
+
+#[tokio::test]
+async fn groups_without_a_license_are_collapsed() {
+    let desk = Desk::new().await;
+    let page = desk.get("/ui/licenses").await;
+    let (shown, collapsed) = page.section("Groups").split_once("<details>").unwrap();
+    assert!(rows(shown).len() == 1 && shown.contains("Enterprise") && !shown.contains("Activate"), "{shown}");
+    assert!(collapsed.contains("5 groups without a license") && collapsed.contains("activate-group?name=Free"));
+}
+
+#[tokio::test]
+async fn today_lists_each_problem_once_and_omits_distant_expiries() {
+    let desk = Desk::new().await;
+    for (label, expires) in [("Sooner", "2026-12-10"), ("Later", "2027-02-15"), ("Distant", "2027-03-01")] {
+        desk.install(json!({"label": label, "quota": "1GB", "expires": expires})).await;
+    }
+    let page = desk.get("/ui/").await;
+    let main = page.text.split_once("<main").unwrap().1;
+    let texts = ["License Sooner", "No seat of review is free", "License Later", "License Distant"];
+    assert_eq!(texts.map(|text| main.matches(text).count()), [1, 1, 1, 0], "{main}");
+    assert!(page.section("Forecast").contains("License Later"));
+    assert!(desk.read("forecast").await.to_string().contains("License Distant"));
+}
+
+#[tokio::test]
+async fn today_is_compared_with_the_same_time_a_week_earlier() {
+    let mut desk = Desk::new().await;
+    // The slave has reported 3 GB by 10:00, and reports 5 GB more at 20:00.
+    desk.go_to(10 * HOUR).await;
+    desk.report(2, 5).await;
+    desk.go_to(7 * DAY + 5 * HOUR).await;
+    desk.report(3, 4).await;
+    let change = async |desk: &Desk, query: &str| {
+        let page = desk.get(&format!("/ui/pool?name=web{query}")).await;
+        let cell = between(page.section("Largest slaves"), "data-label=\"Change\"", "</td>").next().unwrap();
+        between(cell, "<bdi>", "<").collect::<String>()
+    };
+    assert_eq!(change(&desk, "").await, "+1 GB");
+    desk.go_to(7 * DAY + 11 * HOUR).await;
+    assert_eq!(change(&desk, "").await, "−4 GB");
+    desk.go_to(8 * DAY).await;
+    assert_eq!(change(&desk, "&day=2026-11-29").await, "−4 GB");
+    assert_eq!(change(&desk, "&at=2026-11-29T15:00").await, "+1 GB");
+}
+
+#[tokio::test]
+async fn presets_select_the_period_of_each_chart() {
+    let mut desk = Desk::new().await;
+    desk.go_to(35 * DAY).await;
+    desk.report(2, 1).await;
+    desk.api("POST", "sessions", json!({"type": "review"})).await;
+    for target in ["usage?by=pool", "pool?name=web", "seat-type?name=review"] {
+        let show = async |period: &str| desk.get(&format!("/ui/{target}&period={period}")).await;
+        let month = show("unknown").await;
+        month.is(200, "aria-current=\"true\">30 days");
+        month.is(200, "period=365d\">1 year");
+        assert!(month.charted_days()[0] >= "11-28", "{target}");
+        let [first, last] = show("90d").await.charted_days().map(str::to_owned);
+        assert!(first.as_str() <= "11-22" && last == "12-27", "{target}: {first} to {last}");
+        let november = show("last-month").await;
+        november.is(200, "aria-current=\"true\">Last month");
+        assert!(november.charted_days().iter().all(|day| day.starts_with("11-")), "{target}");
+    }
+    desk.get("/ui/slave?name=web-1&period=7d").await.is(200, "aria-current=\"true\">7 days");
+    desk.get("/ui/seat-type?name=review").await.is(200, "at most 1 of 1");
+    let dates = desk.get("/ui/usage?from=2026-12-01").await;
+    dates.is(200, "href=\"/ui/usage?period=7d\"");
+    assert!(!dates.text.contains("aria-current=\"true\""));
+}
+
+#[tokio::test]
+async fn holders_see_how_long_they_have_held_a_seat_and_can_return_it() {
+    let mut desk = Desk::new().await;
+    desk.install(json!({"label": "More", "seats": [{"type": "cad", "count": 1}]})).await;
+    desk.api("PATCH", "seats/cad", json!({"lease_ms": DAY, "place_ms": DAY})).await;
+    desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    let take = r#"{"type": "cad", "client": "desk pid 7 (draw)", "queue": true}"#;
+    for status in [201, 202] {
+        assert_eq!(desk.cluster.ask_as("u", "POST", "/api/v1/sessions", take).await.0, status);
+    }
+    desk.go_to(3 * HOUR).await;
+    let seats = desk.read("sessions?type=cad").await["items"].clone();
+    assert_eq!([seats[0].get("held_ms"), seats[1].get("held_ms")], [Some(&json!(3 * HOUR)), None]);
+    let [held, waiting] = [0, 1].map(|nth| seats[nth]["seat"].to_string());
+    let others = desk.get("/ui/seat-type?name=cad").await;
+    assert!(others.text.contains("release-seat") && !others.text.contains("return-seat"));
+    let refused = desk.send(&desk.get(&format!("/ui/do/return-seat?name={held}")).await, &[]).await;
+    assert!((400..500).contains(&refused.status), "{}", refused.text);
+
+    desk.sign_in("u").await;
+    let own = desk.get("/ui/seats").await;
+    let row = rows(own.section("Your seats"))[0];
+    assert!(row.contains("desk pid 7 (draw)") && row.contains(">3h</time>"), "{row}");
+    for action in [format!("leave-queue?name={waiting}"), format!("return-seat?name={held}")] {
+        own.is(200, &action);
+        desk.act(&action, &[]).await;
+    }
+    assert_eq!(desk.read("sessions?type=cad").await["items"], json!([]));
+}
