@@ -85,22 +85,22 @@ async fn today_lists_each_problem_once_and_omits_distant_expiries() {
 #[tokio::test]
 async fn today_is_compared_with_the_same_time_a_week_earlier() {
     let mut desk = Desk::new().await;
-    // The slave has reported 3 GB by 10:00, and reports 5 GB more at 20:00.
-    desk.go_to(10 * HOUR).await;
-    desk.report(2, 5).await;
-    desk.go_to(7 * DAY + 5 * HOUR).await;
-    desk.report(3, 4).await;
+    // The slave reports 3 GB at 10:00 and 5 GB at 20:00. A week later, it reports 4 GB at 15:00.
+    for (sequence, elapsed_ms, gigabytes) in [(2, DAY, 3), (3, DAY + 10 * HOUR, 5), (4, 8 * DAY + 5 * HOUR, 4)] {
+        desk.go_to(elapsed_ms).await;
+        desk.report(sequence, gigabytes).await;
+    }
     let change = async |desk: &Desk, query: &str| {
         let page = desk.get(&format!("/ui/pool?name=web{query}")).await;
         let cell = between(page.section("Largest slaves"), "data-label=\"Change\"", "</td>").next().unwrap();
         between(cell, "<bdi>", "<").collect::<String>()
     };
     assert_eq!(change(&desk, "").await, "+1 GB");
-    desk.go_to(7 * DAY + 11 * HOUR).await;
+    desk.go_to(8 * DAY + 11 * HOUR).await;
     assert_eq!(change(&desk, "").await, "−4 GB");
-    desk.go_to(8 * DAY).await;
-    assert_eq!(change(&desk, "&day=2026-11-29").await, "−4 GB");
-    assert_eq!(change(&desk, "&at=2026-11-29T15:00").await, "+1 GB");
+    desk.go_to(9 * DAY).await;
+    assert_eq!(change(&desk, "&day=2026-11-30").await, "−4 GB");
+    assert_eq!(change(&desk, "&at=2026-11-30T15:00").await, "+1 GB");
 }
 
 #[tokio::test]
