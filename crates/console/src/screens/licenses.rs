@@ -8,19 +8,20 @@ use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, M
 use quartermaster_types::quantity;
 use serde_json::json;
 
+use super::attention;
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, grouped, joined, sentence, words};
 use crate::visit::Visit;
 
-/// Maximum number of licenses that are marked as expiring, which is one page of the API.
-const MAX_EXPIRING: usize = 10_000;
+/// Maximum number of licenses that are marked as expiring or as expired, which is one page of the API.
+const MAX_LAPSES: usize = 10_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let groups: api::Page<Group> = visit.api.get(Url::api("groups")).await?;
     let active = groups.items.iter().find(|group| group.active).map(|group| &group.name);
-    let expiring = expiring(visit).await?;
+    let lapses = lapses(visit).await?;
     let licenses = List {
         title: "Installed",
         name: "licenses",
@@ -33,10 +34,9 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let licenses = licenses.section(visit, |license: &License| {
         let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
         let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
-        let state = match expiring.get(&license.id) {
-            Some(_) => expires_soon(),
-            None if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
-            None => state(license),
+        let state = match lapses.contains_key(&license.id) {
+            false if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
+            lapses => installed_state(license, lapses),
         };
         vec![
             link(visit, name(license), &license.id).note(&license.owner),
@@ -53,15 +53,24 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(keys(visit).await.half()))
 }
 
-/// Returns the warnings about licenses that expire soon without a renewal, by license id.
-async fn expiring(visit: &Visit) -> Result<BTreeMap<String, String>> {
-    let url = Url::api("messages").with("category", Category::LicenseExpiring.name()).with("plain", true);
-    let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_EXPIRING)).await?;
-    Ok(messages.items.into_iter().filter_map(|message| Some((message.license?, message.text))).collect())
+/// Returns the messages about licenses that expire soon, or have expired, without a renewal. The keys are license ids.
+async fn lapses(visit: &Visit) -> Result<BTreeMap<String, Message>> {
+    let mut all = BTreeMap::new();
+    for category in [Category::LicenseExpiring, Category::LicenseExpired] {
+        let url = Url::api("messages").with("category", category.name()).with("plain", true);
+        let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_LAPSES)).await?;
+        all.extend(messages.items.into_iter().filter_map(|message| Some((message.license.clone()?, message))));
+    }
+    Ok(all)
 }
 
-fn expires_soon() -> Cell {
-    Cell::badge(Tone::Warning, "expires soon")
+/// Shows an installed license's state. An expiry is an exception only if something is lost by it.
+fn installed_state(license: &License, lapses: bool) -> Cell {
+    match (license.state, lapses) {
+        (LicenseState::Valid, true) => Cell::badge(Tone::Warning, "expires soon"),
+        (LicenseState::Expired, false) => Cell::badge(Tone::Info, "expired"),
+        _ => state(license),
+    }
 }
 
 /// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.
@@ -108,10 +117,10 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     // The API's `issue` field identifies the series that all issues of a license share.
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &all[name]));
-    let warning = expiring(visit).await?.remove(id);
-    let state = if warning.is_some() { expires_soon() } else { state(&license) };
+    let lapse = lapses(visit).await?.remove(id);
+    let state = installed_state(&license, lapse.is_some());
     let page = Page::new("licenses", name(&license))
-        .notice(warning.map(|text| Notice::new(Tone::Warning, sentence(&text))))
+        .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
         .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))

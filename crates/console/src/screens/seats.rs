@@ -3,6 +3,7 @@
 use quartermaster_api::fields::name;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{self as api, JournalPage, Seat, SeatDay, SeatState, SeatType};
+use quartermaster_types::duration;
 use serde_json::json;
 
 use super::period::{self, Period};
@@ -102,7 +103,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         name: "sessions",
         only: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
-        heads: &["User", "Type", "State", "Client", "Held for", "Last heartbeat", "Lease ends", "Actions"],
+        heads: &["User", "Type", "State", "Held for", "Client", "Last heartbeat", "Lease ends", "Actions"],
         empty: if visit.may(Right::View) {
             "No seats are held or queued."
         } else {
@@ -113,8 +114,8 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let row = |seat: &Seat| {
         let state = match seat.state {
             SeatState::Waiting => {
-                let (position, since) = (seat.position.unwrap_or(0), visit.clock.minute(seat.since));
-                Cell::badge(Tone::Warning, "waiting").note(format!("Position {position}, since {since}"))
+                let waited = duration::rough(visit.clock.now.millis().saturating_sub(seat.since.millis()) / 1_000);
+                Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {}", seat.position.unwrap_or(0)))
             }
             SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
             other => Cell::badge(Tone::Good, other.as_str()),
@@ -128,8 +129,8 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
             Cell::text(&seat.user),
             visit.named("seat-type", &seat.product),
             state,
-            Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),
             seat.held_ms.map_or(Cell::text(""), |ms| Cell::span(ms, seat.since)),
+            Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),
             visit.clock.relative(seat.last_beat),
             visit.clock.relative(seat.ends),
             Cell::links(visit.actions(&[action], &seat.seat.to_string())),

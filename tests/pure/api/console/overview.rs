@@ -43,7 +43,7 @@ fn rows(section: &str) -> Vec<&str> {
 
 #[tokio::test]
 async fn a_license_is_marked_until_it_is_renewed() {
-    let desk = Desk::new().await;
+    let mut desk = Desk::new().await;
     desk.install(json!({"label": "Later", "quota": "1GB", "expires": "2027-01-15T00:00:00Z"})).await;
     desk.install(json!({"label": "Sooner", "quota": "50GB", "expires": "2026-12-10T00:00:00Z"})).await;
     let page = desk.get("/ui/licenses").await;
@@ -57,6 +57,12 @@ async fn a_license_is_marked_until_it_is_renewed() {
 
     desk.install(json!({"label": "Renewal", "quota": "50GB", "starts": "2026-12-10T00:00:00Z"})).await;
     assert!(!desk.get("/ui/licenses").await.text.contains("Expires soon"));
+
+    desk.go_to(60 * DAY).await;
+    let page = desk.get("/ui/licenses").await;
+    let installed = rows(page.section("Installed"));
+    assert!(installed[0].contains("badge info\">Expired"), "it was renewed: {installed:?}");
+    assert!(installed[1].contains("badge bad\">Expired"), "it was not renewed: {installed:?}");
 }
 
 #[tokio::test]
@@ -113,7 +119,7 @@ async fn presets_select_the_period_of_each_chart() {
         let show = async |period: &str| desk.get(&format!("/ui/{target}&period={period}")).await;
         let month = show("unknown").await;
         month.is(200, "aria-current=\"true\">30 days");
-        month.is(200, "period=365d\">1 year");
+        month.is(200, "period=365d#period\">1 year");
         assert!(month.charted_days()[0] >= "11-28", "{target}");
         let [first, last] = show("90d").await.charted_days().map(str::to_owned);
         assert!(first.as_str() <= "11-22" && last == "12-27", "{target}: {first} to {last}");
@@ -124,7 +130,7 @@ async fn presets_select_the_period_of_each_chart() {
     desk.get("/ui/slave?name=web-1&period=7d").await.is(200, "aria-current=\"true\">7 days");
     desk.get("/ui/seat-type?name=review").await.is(200, "at most 1 of 1");
     let dates = desk.get("/ui/usage?from=2026-12-01").await;
-    dates.is(200, "href=\"/ui/usage?period=7d\"");
+    dates.is(200, "href=\"/ui/usage?period=7d#period\"");
     assert!(!dates.text.contains("aria-current=\"true\""));
 }
 

@@ -16,7 +16,9 @@ async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
             let page = desk.get(&target).await;
             // Combining every period with every sort order would multiply the number of pages.
             if !target.contains("period=") {
-                open.extend(between(&page.text, " href=\"", "\"").map(unescape));
+                open.extend(
+                    between(&page.text, " href=\"", "\"").map(|link| unescape(link.trim_end_matches("#period"))),
+                );
             }
             pages.insert(target, page);
         }
