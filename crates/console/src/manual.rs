@@ -52,6 +52,8 @@ impl Manual {
          <a href=\"/ui/\">Console</a></header><main class=\"manual\">"
         );
         pulldown_cmark::html::push_html(&mut html, events.into_iter());
+        // Markdown requires a heading for every column, but an empty one only confuses screen readers.
+        let html = html.replace("<th></th>", "<td></td>");
         Ok(Response::of(StatusCode::OK, "text/html; charset=utf-8", html + "</main></html>"))
     }
 }
