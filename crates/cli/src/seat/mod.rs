@@ -246,12 +246,7 @@ impl SeatCommand {
                 warnings::unknown(&client, Object::User, holder.as_deref()).await;
                 let request = Request::get(["sessions"]).query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
-                let mut columns = SESSIONS;
-                // A narrow terminal hides the last columns, but programs may read those of a CSV file by position.
-                if !out.is_csv() {
-                    columns[SESSIONS.len() - 3..].rotate_right(1);
-                }
-                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &columns)
+                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &session_columns(context))
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
@@ -304,6 +299,16 @@ impl SeatCommand {
             }
         }
     }
+}
+
+/// Returns the columns of `seat sessions`. A table shows the duration before the times, because a narrow terminal hides
+/// the last columns. CSV keeps it last, because programs may read the columns by position.
+fn session_columns(context: &Context) -> [Field; 10] {
+    let mut columns = SESSIONS;
+    if !context.out.is_csv() {
+        columns[SESSIONS.len() - 3..].rotate_right(1);
+    }
+    columns
 }
 
 /// The user or group need not exist yet. The seats are blocked regardless, so an unknown name gets a warning.
