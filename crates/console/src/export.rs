@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::api::{Api, Problem, Result, plain};
-use super::screens::{period, renewals, statement};
+use super::screens::{period_form, renewals, statement};
 use super::url::Url;
 use super::visit::Visit;
 
@@ -87,7 +87,7 @@ const LISTS: [(&str, &[&str]); 15] = [
         "sessions",
         names!(Seat:
             seat product state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms
-            position estimate_ms
+            position estimate_ms held_ms
         ),
     ),
     ("users", names!(User: name roles groups disabled slave created lock_outs)),
@@ -125,8 +125,8 @@ struct Reader {
 
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     match file {
-        "statement.csv" => return period::export(visit, statement::request(visit)).await,
-        "renewals.csv" => return period::export(visit, renewals::request(visit)).await,
+        "statement.csv" => return period_form::export(visit, statement::request(visit)).await,
+        "renewals.csv" => return period_form::export(visit, renewals::request(visit)).await,
         _list => {}
     }
     let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;

@@ -5,7 +5,8 @@ mod cluster;
 mod journal;
 pub(super) mod licenses;
 mod people;
-pub(super) mod period;
+mod period;
+pub(super) mod period_form;
 mod pools;
 pub(super) mod renewals;
 mod seats;
@@ -16,6 +17,7 @@ mod today;
 mod top;
 mod totals;
 mod usage;
+mod week_earlier;
 
 use futures_util::FutureExt as _;
 use quartermaster_core::domain::account::user::Right;

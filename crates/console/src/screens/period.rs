@@ -1,66 +1,53 @@
-//! The parts that the Statement and Renewals screens share: the choice of a period, and the notes on its coverage.
+//! The period that a page's charts cover. The reader selects it from presets, and it is stored in the `period` parameter.
 
-use quartermaster_api::api::response::Response;
-use quartermaster_types::api::{Date, PeriodCoverage, PeriodPreset};
+use chrono::Datelike as _;
+use quartermaster_types::api::Date;
 
-use crate::api::Result;
-use crate::url::Url;
-use crate::view::{Block, Control, Form, Input, Link, Notice, Section, Tone, words};
+use crate::view::Preset;
 use crate::visit::Visit;
 
-/// Maximum number of rows in a table. The CSV file has all of them.
-pub(super) const MAX_ROWS: usize = 100;
-/// Maximum number of seat types that get sections of their own.
-pub(super) const MAX_SEAT_TYPES: usize = 20;
+const PARAMETER: &str = "period";
+/// The parameter value and the label of each preset.
+const PRESETS: [(&str, &str); 5] =
+    [("7d", "7 days"), ("", "30 days"), ("90d", "90 days"), ("365d", "1 year"), ("last-month", "Last month")];
 
-/// Adds the page's period to an API request. Dates take precedence over a preset.
-pub(super) fn with_period(visit: &Visit, url: Url) -> Url {
-    let (from, to) = (visit.param("from"), visit.param("to"));
-    let preset = if from.is_empty() && to.is_empty() { visit.param("period") } else { "" };
-    url.with("period", preset).with("from", from).with("to", to)
+/// A range of license days that includes both ends.
+#[derive(Clone, Copy)]
+pub(super) struct Period {
+    pub(super) from: Date,
+    pub(super) to: Date,
 }
 
-/// Returns a button for each preset, and a form with the dates and other `inputs`.
-pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, inputs: Vec<Input>) -> Section {
-    let preset = |word: &&str| {
-        let url = visit.here().with("from", "").with("to", "").with("period", word);
-        Link::new(words(&word.replace('-', " ")), url)
-    };
-    let date = |name, label, shown: Option<Date>| {
-        let value = shown.map_or_else(|| visit.param(name).to_owned(), |date| date.to_string());
-        Input::new(name, label, Control::Line("date")).value(&value)
-    };
-    let (from, to) = shown.unzip();
-    let inputs = [date("from", "From", from), date("to", "To", to)].into_iter().chain(inputs).collect();
-    Section::new("").block(Block::Links(PeriodPreset::WORDS.iter().map(preset).collect())).block(Form::get(
-        visit.here().with("period", ""),
-        inputs,
-        "Show",
-    ))
+impl Period {
+    /// Returns the selected period, which defaults to the last 30 days.
+    pub(super) fn of(visit: &Visit) -> Period {
+        let clock = &visit.clock;
+        let last = |days: u16| Period { from: clock.days_ago(days - 1), to: clock.days_ago(0) };
+        match selected(visit) {
+            "7d" => last(7),
+            "90d" => last(90),
+            "365d" => last(365),
+            "last-month" => {
+                let today = clock.days_ago(0).0;
+                let to = today.with_day(1).and_then(|first| first.pred_opt()).unwrap_or(today);
+                Period { from: Date(to.with_day(1).unwrap_or(to)), to: Date(to) }
+            }
+            _ => last(30),
+        }
+    }
 }
 
-/// Returns the notes of a response, as a warning if the period is not completely covered.
-pub(super) fn notes(notes: &[String], coverage: [&Option<PeriodCoverage>; 2]) -> Option<Notice> {
-    let (first, rest) = notes.split_first()?;
-    Some(if coverage.into_iter().flatten().all(|coverage| coverage.complete) {
-        rest.iter().fold(Notice::new(Tone::Info, first), Notice::more)
-    } else {
-        Notice::new(Tone::Warning, "This period is only partly covered.").more(notes.join(" "))
-    })
+fn selected(visit: &Visit) -> &'static str {
+    PRESETS.into_iter().map(|(value, _)| value).find(|value| *value == visit.param(PARAMETER)).unwrap_or_default()
 }
 
-/// Says that only the first `most` of `count` items are shown, if that is the case.
-pub(super) fn truncation(count: usize, most: usize, items: &str) -> Option<Block> {
-    (count > most)
-        .then(|| Block::text(format!("Only {most} of {count} {items} are shown. The CSV file has all of them.")))
-}
-
-/// Returns the link to a screen's CSV file.
-pub(super) fn csv_link(visit: &Visit, file: &'static str) -> Link {
-    Link::new("CSV", Url { pairs: visit.here().pairs, ..Url::page(file) })
-}
-
-/// Responds with the CSV form of an API request.
-pub(crate) async fn export(visit: &Visit, request: Url) -> Result<Response> {
-    visit.api.read(request.with("format", "csv")).await
+/// Returns links to this page for each preset. They replace any dates in the `from` and `to` parameters.
+pub(super) fn presets(visit: &Visit) -> Vec<Preset> {
+    let Period { from, to } = Period::of(visit);
+    let is_default = |name, day: Date| visit.param(name).is_empty() || visit.param(name) == day.to_string();
+    let current = (is_default("from", from) && is_default("to", to)).then(|| selected(visit));
+    let here = visit.here().with("from", "").with("to", "");
+    let preset =
+        |(value, label)| Preset { label, url: here.clone().with(PARAMETER, value), is_current: current == Some(value) };
+    PRESETS.map(preset).into()
 }

@@ -6,7 +6,7 @@ use quartermaster_types::api::{
     ExpiringLicense, ExpiryLoss, Renewals, SeatDemand, SeatLevel, VolumeDemand, hours_text, percent_text,
 };
 
-use super::period::{self, MAX_ROWS, MAX_SEAT_TYPES};
+use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use crate::api::Result;
 use crate::url::Url;
 use crate::view::{Block, Cell, Control, Input, Page, Section, Table, Tone, joined, sentence};
@@ -17,7 +17,7 @@ const MAX_LEVELS: u64 = 12;
 
 /// Returns the API request for the page.
 pub(crate) fn request(visit: &Visit) -> Url {
-    period::with_period(visit, Url::api("renewals")).with("within", visit.param("within").trim())
+    period_form::with_period(visit, Url::api("renewals")).with("within", visit.param("within").trim())
 }
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -27,19 +27,19 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let renewals: Renewals = match visit.api.get(request(visit)).await {
         Ok(renewals) => renewals,
         Err(problem) => {
-            return Ok(page.problem(problem).section(period::picker(visit, None, inputs(visit.param("within")))));
+            return Ok(page.problem(problem).section(period_form::picker(visit, None, inputs(visit.param("within")))));
         }
     };
     let Renewals { from, to, within_days, .. } = renewals;
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
-        .links([period::csv_link(visit, "export/renewals.csv")])
-        .notice(period::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
-        .section(period::picker(visit, Some((from, to)), inputs(&within_days.to_string())))
+        .links([period_form::csv_link(visit, "export/renewals.csv")])
+        .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
+        .section(period_form::picker(visit, Some((from, to)), inputs(&within_days.to_string())))
         .section(licenses(visit, &renewals.licenses))
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));
     page = renewals.seat_types.iter().take(MAX_SEAT_TYPES).map(seats).fold(page, Page::section);
-    let more = period::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
+    let more = period_form::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
 }
 
@@ -61,7 +61,7 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
         rows.extend(license.losses.iter().map(|loss| head().chain(loss_cells(loss)).collect()));
     }
     let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal"], rows);
-    Section::new("Expiring licenses").block(table.or("No license expires in this time.")).blocks(period::truncation(
+    Section::new("Expiring licenses").block(table.or("No license expires in this time.")).blocks(period_form::truncation(
         licenses.len(),
         MAX_ROWS,
         "licenses",
@@ -112,7 +112,7 @@ fn stacks(stacks: &[VolumeDemand]) -> Section {
     ];
     Section::new("Daily volume")
         .block(Block::Table(Table::new(&heads, stacks.iter().take(MAX_ROWS).map(row))))
-        .blocks(period::truncation(stacks.len(), MAX_ROWS, "stacks"))
+        .blocks(period_form::truncation(stacks.len(), MAX_ROWS, "stacks"))
 }
 
 fn seats(seats: &SeatDemand) -> Section {

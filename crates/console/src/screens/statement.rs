@@ -3,7 +3,7 @@
 use quartermaster_types::api::{self, SeatType, Statement, StatementHolder, StatementPool, hours_text, percent_text};
 use quartermaster_types::quantity::human;
 
-use super::period::{self, MAX_ROWS, MAX_SEAT_TYPES};
+use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::pools;
 use crate::api::Result;
 use crate::url::Url;
@@ -15,7 +15,7 @@ const MAX_CHOICES: usize = 1_000;
 
 /// Returns the API request for the page. Its `for` parameter is `stack:NAME`, `type:NAME` or empty.
 pub(crate) fn request(visit: &Visit) -> Url {
-    let url = period::with_period(visit, Url::api("statement")).with("cost", visit.param("cost").trim());
+    let url = period_form::with_period(visit, Url::api("statement")).with("cost", visit.param("cost").trim());
     match visit.param("for").split_once(':') {
         Some((kind @ ("stack" | "type"), name)) => url.with(kind, name),
         _ => url,
@@ -31,14 +31,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     page.is_live = false;
     let statement: Statement = match visit.api.get(request(visit)).await {
         Ok(statement) => statement,
-        Err(problem) => return Ok(page.problem(problem).section(period::picker(visit, None, inputs))),
+        Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, inputs))),
     };
     let Statement { from, to, .. } = statement;
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
-        .links([period::csv_link(visit, "export/statement.csv")])
-        .notice(period::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
-        .section(period::picker(visit, Some((from, to)), inputs))
+        .links([period_form::csv_link(visit, "export/statement.csv")])
+        .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
+        .section(period_form::picker(visit, Some((from, to)), inputs))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)));
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
@@ -52,7 +52,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         let users = holders(&format!("Seats of {name} by user"), ("User", Statement::OTHER_USERS), &seats.users);
         page = page.section(groups).section(users);
     }
-    let more = period::truncation(statement.seat_types.len(), MAX_SEAT_TYPES, "seat types");
+    let more = period_form::truncation(statement.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
 }
 
@@ -89,7 +89,7 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
     let table = Table::new(&heads, statement.pools.iter().take(MAX_ROWS).map(row));
     let mut section = Section::new("Volume by pool").block(table.or("There are no pools."));
     section.note = human(statement.used_bytes);
-    section.blocks(period::truncation(statement.pools.len(), MAX_ROWS, "pools"))
+    section.blocks(period_form::truncation(statement.pools.len(), MAX_ROWS, "pools"))
 }
 
 fn holders(title: &str, (head, unnamed): (&str, &str), holders: &[StatementHolder]) -> Section {
@@ -103,7 +103,7 @@ fn holders(title: &str, (head, unnamed): (&str, &str), holders: &[StatementHolde
     Section::new(title)
         .half()
         .block(Block::Table(Table::new(&heads, holders.iter().take(MAX_ROWS).map(row))))
-        .blocks(period::truncation(holders.len(), MAX_ROWS, "rows"))
+        .blocks(period_form::truncation(holders.len(), MAX_ROWS, "rows"))
 }
 
 fn share(ppm: u64) -> Cell {

@@ -3,6 +3,7 @@
 
 mod forms;
 mod owners;
+mod overview;
 mod pages;
 mod statements;
 
