@@ -42,8 +42,14 @@ fn response(target: &str) -> String {
     };
     let (server, path) = target[1..].split_once('/').unwrap_or_default();
     let (status, body) = match server {
+        // The user of this server may only read the routes that version 0.3 needed.
+        "splunk-9" if ["local", "peers", "messages"].iter().any(|route| path.contains(route)) => (403, json!({})),
+        "splunk-6" if path.contains("peer") => (404, json!({})),
+        "redis-5" if path.starts_with("v1/bdbs") => {
+            (200, json!([{"shards_count": 1, "replication": true}, {"shards_count": 1, "replication": false}]))
+        }
         "splunk-6" | "splunk-9" => (200, splunk(server == "splunk-9", path)),
-        "elastic-6" | "elastic-8" | "elastic-expired" => elastic(server, path),
+        "elastic-6" | "elastic-8" | "elastic-busy" | "elastic-expired" => elastic(server, path),
         "redis-5" | "redis-7" => (200, redis(server == "redis-7")),
         "denied" => (401, json!(SECRET)),
         "other" => (200, json!({ "entry": SECRET, "expired": SECRET })),
@@ -61,7 +67,7 @@ fn splunk(is_9: bool, path: &str) -> Value {
     let (collection, query) = path.trim_start_matches("services/licenser/").split_once('?').unwrap_or_default();
     let license = |stack: &str, quota: u64, expires: u64| {
         json!({"label": format!("{stack} {quota}"), "type": stack, "stack_id": stack, "quota": quota,
-            "creation_time": 1_500_000_000, "expiration_time": expires, "max_stack_quota": 1.844_674_407_370_955_2e19})
+            "creation_time": 1_500_000_000, "expiration_time": expires, "max_violations": 5, "window_period": 30, "max_stack_quota": 1.844_674_407_370_955_2e19})
     };
     let pool = |quota: Value, effective: u64, used: u64| match is_9 {
         true => {
@@ -81,6 +87,9 @@ fn splunk(is_9: bool, path: &str) -> Value {
             ("OLD", license("enterprise", 7, EARLIER)),
             ("NEW", license("enterprise", 1_000, LATER)),
         ],
+        "localslave" => vec![("license", json!({"master_uri": "self", "features": {"LocalSearch": "ENABLED"}}))],
+        "slaves" => vec![("A", json!({"active_pool_ids": ["a"], "warning_count": 4}))],
+        "messages" => vec![("1", json!({"category": "license_window", "severity": "WARN", "description": "Too much"}))],
         _ => vec![
             ("a", pool(json!(100), 100, 10)),
             ("b", pool(json!("200"), 200, 20)),
@@ -96,7 +105,14 @@ fn splunk(is_9: bool, path: &str) -> Value {
 fn elastic(server: &str, path: &str) -> (u16, Value) {
     let license = match (server, path) {
         ("elastic-expired", "_nodes/_all/http") => return (403, json!({})),
-        (_, "_nodes/_all/http") => return (200, json!({"_nodes": {"total": 3}, "nodes": {"a": {}, "b": {}}})),
+        (_, "_nodes/_all/http" | "_nodes/stats/os") => {
+            let node = |roles: &[&str]| json!({"roles": roles, "os": {"mem": {"total_in_bytes": 30_u64 << 30}}});
+            let nodes = json!({"a": node(&["master"]), "b": node(&["data_hot", "ingest"]), "c": node(&["ml"]),
+                "d": node(&["ingest"]), "e": node(&[])});
+            return (200, json!({"_nodes": {"total": 5}, "nodes": nodes}));
+        }
+        // Only the request that would show an enterprise license as such fails.
+        ("elastic-busy", "_license?accept_enterprise=true") => return (503, json!({})),
         ("elastic-6", "_license") => {
             json!({"uid": "6", "type": "basic", "max_nodes": 1_000, "start_date_in_millis": -1})
         }

@@ -48,13 +48,14 @@ fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
         "cut unreadable null",
         "denied unauthorized null",
         "elastic-6 null null, nodes 3/1000",
-        "elastic-8 null 2033-05-18, nodes 3/null, resource units null/4",
-        "elastic-expired forbidden 2020-09-13, nodes null/2",
+        "elastic-8 null 2033-05-18, nodes 3/null, resource units 3/4",
+        "elastic-busy error null",
+        "elastic-expired null 2020-09-13, nodes null/2",
         "empty unreadable null",
         "huge too_large null",
         "moved error null",
         "other unreadable null",
-        "redis-5 null 2020-09-13, shards null/4",
+        "redis-5 null 2020-09-13, shards 3/4",
         "redis-7 null 2033-05-18, flash shards 2/16, ram shards 9/48, shards 11/64",
         "splunk-6 null 2033-05-18, pool a 10/100, pool b 20/200, pool rest 30/null, stack enterprise 60/1000",
         "splunk-9 null 2033-05-18, pool a 10/100, pool b 20/200, pool rest 30/700, stack enterprise 60/1000",
@@ -71,7 +72,7 @@ fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
     for _ in 0..2 {
         let output = run_agent(&cluster, &sources.concat());
         said += &String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && said.contains("7 of 13 sources"), "{said}");
+        assert!(!output.status.success() && said.contains("7 of 14 sources"), "{said}");
         assert_eq!((summary(&cluster), attempts()), (expected.map(str::to_owned).to_vec(), 1));
     }
     fs::write(&token, SECRET).unwrap();
@@ -84,12 +85,23 @@ fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
 
     let checked = offline(&["source", "check", "--config", &cluster.path("agent.toml").display().to_string()]);
     assert_eq!(checked.status.code(), Some(5));
-    let commands: [&[&str]; 4] = [&["list"], &["licenses"], &["show", "splunk-9"], &["history", "redis-7"]];
+    let commands: [&[&str]; 7] = [
+        &["list"],
+        &["list"],
+        &["licenses"],
+        &["licenses"],
+        &["show", "splunk-6"],
+        &["show", "splunk-9"],
+        &["history", "redis-7"],
+    ];
     for (output, words) in
         commands.map(|words| cluster.cli(&[&["source"], words].concat())).iter().chain([&checked]).zip([
             "failing",
+            "unlicensed",
             "11 shards of 64 shards",
-            "30 B of 700 B",
+            "3 resource units of 4 resource units (estimate)",
+            "4 of 5 warnings in 30 days",
+            "403 Forbidden; grant the user the capability license_read",
             "9 shards of 48 shards",
             "denied (redis): unauthorized: GET /v1/license: 401",
         ])
@@ -176,4 +188,12 @@ fn a_user_of_another_slave_is_told_which_source_it_may_not_report_on() {
     cluster.token = token["token"].as_str().expect("a token").to_owned();
     let output = run_agent(&cluster, &source("cache", "redis", &cluster.nodes[0].url(), ""));
     assert!(String::from_utf8_lossy(&output.stderr).contains("may not report on the source cache"), "{output:?}");
+}
+
+#[test]
+fn certificates_are_verified_before_a_credential_is_sent() {
+    let mut tool = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tool"));
+    let output = tool.arg("sources.connections").env("QUARTERMASTER_BIN", env!("CARGO_BIN_EXE_quartermaster")).output();
+    let output = output.unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

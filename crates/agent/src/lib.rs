@@ -9,13 +9,14 @@
 //! The agent also reads other license servers (`source`) and reports their licenses and usage.
 //!
 //! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `meter`, `send`,
-//! `source`, `agent`.
+//! `http`, `source`, `agent`.
 
 mod agent;
 mod clock;
 mod config;
 mod error;
 mod files;
+mod http;
 mod meter;
 mod scan;
 mod send;
@@ -26,6 +27,7 @@ mod status;
 mod tests;
 
 pub use agent::Agent;
+pub use config::endpoint::OneOrMany;
 pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
 pub use error::AgentError;

@@ -5,7 +5,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::vendor::{VendorLicense, product};
 use quartermaster_core::signing::{LicenseError, format_name};
-use quartermaster_types::duration::missing_unit_warning;
+use quartermaster_types::duration::{self, missing_unit_warning};
 use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};
 
@@ -33,6 +33,7 @@ pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) 
 fn format_field(name: &str, value: &Value) -> String {
     match value.as_u64() {
         Some(seconds) if name.ends_with("_time") => times::minutes(Moment(seconds.saturating_mul(1_000)).into()),
+        Some(seconds) if name.ends_with("_interval") => duration::format(seconds.saturating_mul(1_000)),
         Some(ms) if name.ends_with("_in_millis") => times::minutes(Moment(ms).into()),
         _ => print::cell(Some(value), if name == "quota" { Kind::Bytes } else { Kind::Plain }),
     }
@@ -53,7 +54,11 @@ pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
             Failure::usage(what).hint(format!("to sign its terms, add --format {}", format_name(license.format)))
         );
     }
-    let (claims, others) = license.claims();
+    let (claims, others) = license.claims(super::now())?;
+    if license.fields.get("relative_expiration_interval").and_then(Value::as_u64).is_some_and(|seconds| seconds > 0) {
+        let end = claims.0.get("expiration_time").map(|end| format_field("expiration_time", end)).unwrap_or_default();
+        print::say(&format!("note: this is a trial license; the signed license expires at {end}"));
+    }
     if !others.is_empty() {
         print::say(&plain(&format!("warning: ignoring unsupported fields: {}", others.join(", "))));
     }

@@ -7,7 +7,7 @@ use quartermaster_agent::{self, AgentSettings};
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    Page, Source, SourceDay, SourceLicense, SourceMeter, Timestamp, WatchedLicense, amount_text,
+    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, Timestamp, WatchedLicense, amount_text,
 };
 use quartermaster_core::domain::time::Moment;
 use serde_json::json;
@@ -36,12 +36,12 @@ pub(super) enum SourceCommand {
     },
     /// List the licenses of all sources, with their usage and expiry
     Licenses,
-    /// Show a source's licenses and meters
+    /// Show a source's licenses, meters, warnings and messages
     Show {
         /// Source name
         name: String,
     },
-    /// Show the daily values of a source's meters: the peak for a gauge, otherwise a lower bound on usage
+    /// Show the daily values of a source's meters: the highest value that was read on each day
     History {
         /// Source name
         name: String,
@@ -138,7 +138,9 @@ impl SourceCommand {
             }
             SourceCommand::Show { name } => {
                 let one = Response::<Source>::to(Request::get(["sources", &name]), &client()?).await?;
-                context.out.either(&one.json, || print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters))
+                context.out.either(&one.json, || {
+                    print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters, one.verdict.as_ref())
+                })
             }
             SourceCommand::History { name, meter, from, to } => {
                 let request = Request::get(["sources", &name, "days"]).maybe("meter", meter).maybe("from", from);
@@ -147,7 +149,11 @@ impl SourceCommand {
                     return context.out.list(&days.json, &DAYS);
                 }
                 let row = |one: &SourceDay| {
-                    vec![one.day.to_string(), plain(&one.meter), usage(Some(one.used), one.limit, &one.unit)]
+                    vec![
+                        one.day.to_string(),
+                        plain(&one.meter),
+                        usage(Some(one.used), one.limit, &one.unit, one.estimated),
+                    ]
                 };
                 let table = || grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]);
                 context.out.if_empty("no usage found").either(&days.json, table)
@@ -170,14 +176,16 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
         return Err(Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/sources.md"));
     }
     let checked = quartermaster_agent::check_sources(settings.source).await?;
-    let items: Vec<_> =
-        checked.iter().map(|one| json!({ "name": one.name, "report": one.report, "why": one.why })).collect();
+    let items: Vec<_> = checked
+        .iter()
+        .map(|one| json!({ "name": one.name, "state": one.state(), "report": one.report, "why": one.why }))
+        .collect();
     let text = |one: &quartermaster_agent::Checked| {
-        let outcome = one.report.problem.map_or("ok".to_owned(), |problem| format!("{problem}: {}", one.why));
+        let outcome = one.report.problem.map_or(one.state().to_string(), |problem| format!("{problem}: {}", one.why));
         let (licenses, meters) = (one.report.licenses.as_deref(), one.report.meters.as_deref());
         plain(&format!("{} ({}): {outcome}", one.name, one.report.kind))
             + "\n"
-            + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]))
+            + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]), one.report.verdict.as_ref())
     };
     context.out.either(&json!({ "items": items }), || checked.iter().map(text).collect::<Vec<_>>().join("\n"))?;
     match checked.iter().filter(|one| one.report.problem.is_some()).count() {
@@ -188,22 +196,29 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     }
 }
 
-fn tables(licenses: &[SourceLicense], meters: &[SourceMeter]) -> String {
+fn tables(licenses: &[SourceLicense], meters: &[SourceMeter], verdict: Option<&SourceVerdict>) -> String {
+    let verdict = verdict.cloned().unwrap_or_default();
     let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one.expires)];
-    let meter = |one: &SourceMeter| vec![plain(&one.name), usage(one.used, one.limit, &one.unit)];
+    let meter = |one: &SourceMeter| {
+        vec![plain(&one.name), usage(one.used, one.limit, &one.unit, verdict.estimated.contains(&one.name))]
+    };
+    let warnings = verdict.warnings.iter().map(|one| vec![plain(&one.meter), one.to_string()]);
+    let messages = verdict.messages.iter().map(|one| vec![one.severity.to_string(), plain(&one.text)]);
     let table = |heads: &[&str], rows: Vec<_>| {
         if rows.is_empty() { String::new() } else { format!("\n{}", grid(heads, rows, &[])) }
     };
     table(&["LICENSE", "KIND", "GRANTS", "EXPIRES"], licenses.iter().map(license).collect())
         + &table(&["METER", "IN USE"], meters.iter().map(meter).collect())
+        + &table(&["METER", "WARNINGS"], warnings.collect())
+        + &table(&["SEVERITY", "MESSAGE"], messages.collect())
 }
 
 /// Formats the licenses of all sources, ordered by expiry.
 fn watched(all: &[WatchedLicense]) -> String {
     let mut all: Vec<_> = all.iter().collect();
     all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
-    let row = |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
-        let used = usage(*used, *limit, &license.unit);
+    let row = |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
+        let used = usage(*used, *limit, &license.unit, *estimated);
         vec![
             plain(&license.label),
             format_cell(sources, Kind::InlineVec),
@@ -219,9 +234,10 @@ fn grants(license: &SourceLicense) -> String {
     license.amount.map_or("-".to_owned(), |amount| plain(&amount_text(amount, &license.unit)))
 }
 
-fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> String {
+fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -> String {
+    let note = if is_estimate && used.is_some() { " (estimate)" } else { "" };
     let used = used.map_or("unknown".to_owned(), |used| amount_text(used, unit));
-    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit))))
+    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit)))) + note
 }
 
 fn expiry(time: Option<Timestamp>) -> String {

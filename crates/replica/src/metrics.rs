@@ -132,6 +132,16 @@ names! {
     SOURCE_USED = "quartermaster_source_used";
     SOURCE_LIMIT = "quartermaster_source_limit";
     SOURCE_EXPIRY = "quartermaster_source_license_expiry_timestamp_seconds";
+    SOURCE_METER_COVERED = "quartermaster_source_meter_covered";
+    SOURCE_METER_ESTIMATED = "quartermaster_source_meter_estimated";
+    SOURCE_LICENSE_COPY = "quartermaster_source_license_copy";
+    SOURCE_SHARED_USED = "quartermaster_source_shared_used";
+    SOURCE_SHARED_LIMIT = "quartermaster_source_shared_limit";
+    SOURCE_UNLICENSED = "quartermaster_source_unlicensed";
+    SOURCE_VIOLATION = "quartermaster_source_violation";
+    SOURCE_MESSAGES = "quartermaster_source_messages";
+    SOURCE_WARNINGS = "quartermaster_source_warnings";
+    SOURCE_WARNINGS_LIMIT = "quartermaster_source_warnings_limit";
     STACK_QUOTA = "quartermaster_stack_quota_bytes";
     STACK_USED = "quartermaster_stack_used_bytes";
     POOL_QUOTA = "quartermaster_pool_quota_bytes";
@@ -238,6 +248,44 @@ pub const ALL: &[Metric] = &[
         SOURCE_EXPIRY,
         "Expiry time of a source's license; present only if a limit drops when the license expires.",
         &["source", "license", "label"],
+    ),
+    scraped(
+        SOURCE_METER_COVERED,
+        "1 if a source's meter needs no alert, because another alert covers the same cause; otherwise absent.",
+        &["source", "meter"],
+    ),
+    scraped(
+        SOURCE_METER_ESTIMATED,
+        "1 if the value of a source's meter is an estimate; otherwise absent.",
+        &["source", "meter"],
+    ),
+    scraped(
+        SOURCE_LICENSE_COPY,
+        "1 if another source exports the expiry of the same shared license; otherwise absent.",
+        &["source", "license"],
+    ),
+    scraped(
+        SOURCE_SHARED_USED,
+        "Combined usage of a license that several sources share, labeled with the first of them.",
+        &["source", "license", "label", "unit", "estimated"],
+    ),
+    scraped(
+        SOURCE_SHARED_LIMIT,
+        "Limit of a license that several sources share.",
+        &["source", "license", "label", "unit", "estimated"],
+    ),
+    scraped(SOURCE_UNLICENSED, "Whether a source has no valid license.", &["source"]),
+    scraped(SOURCE_VIOLATION, "Whether a source is in violation of its license.", &["source"]),
+    scraped(SOURCE_MESSAGES, "Number of a source's messages that need attention.", &["source"]),
+    scraped(
+        SOURCE_WARNINGS,
+        "Number of license warnings that a source counts in its rolling window.",
+        &["source", "meter"],
+    ),
+    scraped(
+        SOURCE_WARNINGS_LIMIT,
+        "Number of license warnings at which a source is in violation.",
+        &["source", "meter"],
     ),
     scraped(STACK_QUOTA, "Total daily quota of a stack's licenses.", &["stack"]),
     scraped(STACK_USED, "Bytes used in a stack on the current license day.", &["stack"]),

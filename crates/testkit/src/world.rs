@@ -15,6 +15,7 @@ use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::record::{Outcome, Stored};
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
+use quartermaster_core::domain::source_verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
 use std::sync::Arc;
@@ -269,12 +270,24 @@ pub fn source_reading(nodes: u64) -> Reading {
     Reading { kind: "elastic".into(), day: None, values: vec![("nodes".into(), nodes)], problem: Name::default() }
 }
 
+/// Returns a verdict with this many of five warnings.
+pub fn source_verdict(count: u64) -> Arc<Verdict> {
+    Arc::new(Verdict {
+        unlicensed: false,
+        violation: count >= 5,
+        warnings: vec![Warnings { meter: "nodes".into(), count, limit: Some(5), window_days: Some(30) }],
+        messages: vec![Message { severity: "WARN".into(), text: "over quota".into(), needs_attention: true }],
+        estimated: vec!["nodes".into()],
+    })
+}
+
 /// Returns one of each event about sources.
-pub fn source_events() -> [SourceEvent; 3] {
+pub fn source_events() -> [SourceEvent; 4] {
     let (description, reading) = (source_description(2), source_reading(7));
     [
         SourceEvent::Described { source: "lm".into(), description },
         SourceEvent::Read { source: "lm".into(), reading: Reading { day: Some(Day(3)), ..reading } },
         SourceEvent::Forgotten { source: "lm".into() },
+        SourceEvent::Assessed { source: "lm".into(), verdict: source_verdict(4) },
     ]
 }

@@ -27,6 +27,7 @@ mod routes;
 mod search;
 mod secrets;
 mod signed;
+mod source_verdicts;
 mod sources;
 mod splunk;
 mod tokens;

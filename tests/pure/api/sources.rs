@@ -25,7 +25,7 @@ async fn attention(estate: &Estate) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn days_keep_gauge_peaks_and_last_counter_values_and_omit_gaps() {
+async fn days_keep_peaks_and_omit_gaps() {
     let estate = Estate::new();
     for (at, used) in [(0, Some(9)), (MINUTE, Some(4)), (DAY, None), (2 * DAY, Some(5))] {
         estate.at(at);
@@ -36,7 +36,7 @@ async fn days_keep_gauge_peaks_and_last_counter_values_and_omit_gaps() {
         lines(&estate.get(&format!("sources/{source}/days?from=2026-01-01")).await["items"], &["day", "used"])
     };
     assert_eq!(days("gauge").await, ["2026-11-22 9", "2026-11-24 5"]);
-    assert_eq!(days("counter").await, ["2026-11-22 4", "2026-11-24 5"]);
+    assert_eq!(days("counter").await, ["2026-11-22 9", "2026-11-24 5"]);
     let audited = estate.get("journal?kind=describe_source").await;
     assert_eq!(
         lines(&audited["records"], &["about"]),

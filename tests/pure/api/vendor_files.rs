@@ -21,11 +21,67 @@ fn splunk() -> String {
     )
 }
 
-fn elastic() -> String {
-    let signature = STANDARD.encode([0, 0, 0, 3, 0, 0, 0, 1, 7, 0, 0, 0, 1, 7, 0, 0, 0, 1, 7]);
-    let license = json!({"uid": "u", "type": "gold", "issue_date_in_millis": 1_790_000_000_000_u64, "max_nodes": 5,
-        "expiry_date_in_millis": 1_821_536_000_000_u64, "issued_to": "Example", "issuer": "API", "signature": signature});
+/// Returns a license whose signature has the vendor's layout, with this version and key fingerprint.
+fn elastic_with(version: u32, fingerprint: &[u8], kind: &str) -> String {
+    let mut signature = version.to_be_bytes().to_vec();
+    for part in [&[7; 13][..], fingerprint, &[7; 256]] {
+        signature.extend(u32::try_from(part.len()).unwrap().to_be_bytes());
+        signature.extend(part);
+    }
+    let limit = if kind == "enterprise" { "max_resource_units" } else { "max_nodes" };
+    let license = json!({"uid": "u", "type": kind, "issue_date_in_millis": 1_790_000_000_000_u64, limit: 5,
+        "expiry_date_in_millis": 1_821_536_000_000_u64, "issued_to": "Example", "issuer": "Sales desk",
+        "signature": STANDARD.encode(signature)});
     json!({ "license": license }).to_string()
+}
+
+fn elastic() -> String {
+    elastic_with(3, &[b'x'; 408], "gold")
+}
+
+#[tokio::test]
+async fn an_elastic_license_is_recognized_by_its_signature_whoever_issued_it() {
+    let estate = Estate::new();
+    let vendor_key = STANDARD.decode("Cjn/HqGuwaHUaqqsmbLiqCYQLuArRTjNDqrlkQyGbiM=").unwrap();
+    for (file, is_vendors) in [
+        (elastic_with(5, &vendor_key, "enterprise"), true),
+        (elastic_with(4, &[b'x'; 408], "enterprise"), true),
+        (elastic_with(5, &[1; 32], "gold").replace("Sales desk", "API"), false),
+    ] {
+        let (_, text) = estate.cluster.ask_as("admin", "POST", "/api/v1/licenses", &file).await;
+        assert_eq!(text.contains("license_of_vendor"), is_vendors, "{text}");
+    }
+}
+
+#[test]
+fn a_trial_is_never_re_signed_as_perpetual() {
+    let now = Moment(1_800_000_000_000);
+    let expiry = |terms: &str| {
+        let file = splunk().replace("<expiration_time>1821536000</expiration_time>", terms);
+        let (claims, _) = VendorLicense::recognize(&file).unwrap().claims(now).ok()?;
+        claims.0["expiration_time"].as_u64()
+    };
+    let relative = "<relative_expiration_interval>5184000</relative_expiration_interval>";
+    let absolute = |time: u64| format!("{relative}<absolute_expiration_time>{time}</absolute_expiration_time>");
+    assert_eq!(expiry(&absolute(1_900_000_000)), Some(1_805_184_000));
+    assert_eq!(expiry(&absolute(1_801_000_000)), Some(1_801_000_000));
+    assert_eq!(expiry(&format!("<expiration_time>2147483647</expiration_time>{relative}")), Some(1_805_184_000));
+    assert_eq!(expiry(""), Some(2_147_483_647));
+    for unknown in
+        ["<type>download-trial</type>", "<expires_after>9</expires_after>", &relative.replace("5184000", "60d")]
+    {
+        let file = splunk()
+            .replace("<type>enterprise</type>", "")
+            .replace("<expiration_time>1821536000</expiration_time>", unknown);
+        assert!(VendorLicense::recognize(&file).unwrap().claims(now).is_err(), "{unknown}");
+    }
+}
+
+#[test]
+fn add_ons_are_shown_with_their_attributes() {
+    let add_ons = r#"<add_ons><add_on name="archive"><parameter key="nodes" value="9"/></add_on></add_ons><guid>"#;
+    let license = VendorLicense::recognize(&splunk().replace("<guid>", add_ons)).unwrap();
+    assert_eq!(license.fields["add_ons"], json!(["archive nodes 9"]));
 }
 
 #[tokio::test]
@@ -47,7 +103,7 @@ fn a_vendors_terms_can_be_re_signed_as_a_native_license() {
     for (file, format, key, others) in
         [(splunk(), Format::Splunk, keys[0], "max_stack_quota"), (elastic(), Format::Elastic, keys[1], "")]
     {
-        let (claims, left_out) = VendorLicense::recognize(&file).unwrap().claims();
+        let (claims, left_out) = VendorLicense::recognize(&file).unwrap().claims(Moment(0)).unwrap();
         let own = sign(format, &SigningKey::from_pem(key).unwrap(), claims, Moment(0)).unwrap();
         assert_eq!((left_out.join(" "), VendorLicense::recognize(&own)), (others.to_owned(), None));
         assert_eq!(inspect(&own, &Default::default()).unwrap().license.unwrap().expires.seconds(), 1_821_536_000);

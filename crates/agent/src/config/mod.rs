@@ -1,5 +1,6 @@
 //! The agent's configuration: a TOML file, overridden by flags.
 
+pub(crate) mod endpoint;
 pub(crate) mod glob;
 mod paths;
 pub(crate) mod pattern;

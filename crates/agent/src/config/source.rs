@@ -1,15 +1,13 @@
 //! Settings for sources, which are other license servers that the agent monitors.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
-use quartermaster_client::Proxy;
 use quartermaster_types::api::SourceKind;
-use reqwest::Url;
 use serde::Deserialize;
 
+use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
 use super::{MAX_NAME_CHARS, is_name};
 use crate::error::AgentError;
 
@@ -24,12 +22,18 @@ pub struct SourceSettings {
     pub name: String,
     /// The product that the source runs.
     pub kind: SourceKind,
-    /// The URL of its management API.
-    pub url: String,
+    /// The URL of its management API, or the URLs of several of its nodes.
+    pub url: OneOrMany,
     /// CA certificates to trust instead of the system's.
     pub ca: Option<PathBuf>,
-    /// The SHA-256 of the source's certificate, to pin it instead of verifying a CA and a name.
-    pub certificate_sha256: Option<String>,
+    /// The SHA-256 of the CA certificate to trust, which the source must send along with its own.
+    pub ca_sha256: Option<String>,
+    /// The SHA-256 of each certificate of the source, to pin them instead of verifying a CA and a name.
+    pub certificate_sha256: Option<OneOrMany>,
+    /// File with a client certificate.
+    pub client_cert: Option<PathBuf>,
+    /// File with the client certificate's key, if it is not in the same file.
+    pub client_key: Option<PathBuf>,
     /// The HTTP proxy through which the server is reached.
     pub proxy: Option<String>,
     /// The user to log in as.
@@ -49,30 +53,8 @@ pub struct SourceSettings {
 pub struct SourceConfig {
     pub(crate) name: String,
     pub(crate) kind: SourceKind,
-    pub(crate) url: Url,
-    pub(crate) trust: Trust,
-    pub(crate) proxy: Option<Proxy>,
-    /// The authentication scheme and the file with the secret.
-    pub(crate) credential: Option<(Scheme, PathBuf)>,
+    pub(crate) endpoint: EndpointConfig,
     pub(crate) zone: Option<TimeZone>,
-}
-
-/// The certificates to accept.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Trust {
-    /// Plain HTTP, on loopback.
-    Nothing,
-    System,
-    Ca(PathBuf),
-    /// The one with this SHA-256, in lower case.
-    Pinned(String),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Scheme {
-    Basic { user: String },
-    Bearer,
-    ApiKey,
 }
 
 pub(crate) fn decide(all: Vec<SourceSettings>) -> Result<Vec<SourceConfig>, AgentError> {
@@ -97,51 +79,28 @@ impl SourceSettings {
         if self.kind == SourceKind::Other {
             return Err(format!("invalid kind: expected one of {}", SourceKind::WORDS.join(", ")));
         }
-        let url = Url::parse(self.url.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or("invalid url: expected a URL such as https://lm.example:8089")?;
-        if !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
-            return Err("url must not contain credentials or a query: use user and password_file".to_owned());
+        if self.api_key_file.is_some() && self.kind != SourceKind::Elastic {
+            return Err(
+                "api_key_file only works with Elasticsearch: set user and password_file, or token_file".to_owned()
+            );
         }
-        let name = self.name.clone();
-        let kind = self.kind;
-        let trust = self.trust(&url)?;
-        let proxy = self
-            .proxy
-            .as_deref()
-            .filter(|url| !url.is_empty())
-            .map(Proxy::new)
-            .transpose()
-            .map_err(|error| error.to_string())?;
-        Ok(SourceConfig { name, kind, url, trust, proxy, credential: self.credential()?, zone: self.zone()? })
+        let endpoint = self.clone().endpoint().decide()?;
+        Ok(SourceConfig { name: self.name.clone(), kind: self.kind, endpoint, zone: self.zone()? })
     }
 
-    fn trust(&self, url: &Url) -> Result<Trust, String> {
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-        match (url.scheme(), &self.ca, &self.certificate_sha256) {
-            ("http", None, None) if is_local => Ok(Trust::Nothing),
-            ("http", ..) => {
-                Err("plain http works only with a loopback address and no certificate settings: use https".to_owned())
-            }
-            (_, None, None) => Ok(Trust::System),
-            (_, Some(ca), None) => Ok(Trust::Ca(ca.clone())),
-            (_, None, Some(hash)) => {
-                // openssl prints "sha256 Fingerprint=AB:CD:…"
-                let hash = hash.rsplit('=').next().unwrap_or(hash).trim().replace(':', "").to_ascii_lowercase();
-                let is_hash = hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
-                is_hash.then_some(Trust::Pinned(hash)).ok_or("certificate_sha256 must be 64 hex digits".to_owned())
-            }
-            (_, Some(_), Some(_)) => Err("ca and certificate_sha256 cannot be used together".to_owned()),
-        }
-    }
-
-    fn credential(&self) -> Result<Option<(Scheme, PathBuf)>, String> {
-        match (self.user.clone(), self.password_file.clone(), self.token_file.clone(), self.api_key_file.clone()) {
-            (None, None, None, None) => Ok(None),
-            (Some(user), Some(file), None, None) => Ok(Some((Scheme::Basic { user }, file))),
-            (None, None, Some(file), None) => Ok(Some((Scheme::Bearer, file))),
-            (None, None, None, Some(file)) if self.kind == SourceKind::Elastic => Ok(Some((Scheme::ApiKey, file))),
-            _ => Err("set either user and password_file, token_file, or api_key_file (Elasticsearch only)".to_owned()),
+    fn endpoint(self) -> EndpointSettings {
+        EndpointSettings {
+            url: self.url.as_slice().to_vec(),
+            ca: self.ca,
+            ca_sha256: self.ca_sha256,
+            certificate_sha256: self.certificate_sha256,
+            client_cert: self.client_cert,
+            client_key: self.client_key,
+            proxy: self.proxy,
+            user: self.user,
+            password_file: self.password_file,
+            token_file: self.token_file,
+            api_key_file: self.api_key_file,
         }
     }
 

@@ -1,73 +1,51 @@
-//! Performs a single GET request to a source.
+//! Fetches JSON from one address of a source.
 
-use std::error::Error;
-
-use quartermaster_client::find_cause;
 use quartermaster_types::api::SourceProblem as Problem;
-use reqwest::header::{ACCEPT, AUTHORIZATION};
-use reqwest::{RequestBuilder, StatusCode};
-use rustls::CertificateError;
+use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
 use super::shape::Shape;
-use super::{Failed, Reader};
-use crate::config::source::Scheme;
+use crate::http::{Endpoint, Failed};
 
 /// Maximum size of a response. A Splunk pool lists about 100 bytes for each of its indexers.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
-impl Reader {
-    /// Returns what `shape` keeps of the JSON at a path below the source's URL. The path may have a query.
-    pub(super) async fn get(&self, path: &str, shape: Shape) -> Result<Value, Failed> {
-        let failed = |problem, why: &str| Failed::new(problem, format!("GET /{path}: {why}"));
-        let url = format!("{}/{path}", self.config.url.as_str().trim_end_matches('/'));
-        let request = self.authorized(self.http.get(url).header(ACCEPT, "application/json"))?;
-        let mut response = request.send().await.map_err(|error| failed(Problem::Unreachable, &cause(&error)))?;
-        let status = response.status();
-        let problem = match status {
-            StatusCode::OK => None,
-            StatusCode::UNAUTHORIZED => Some(Problem::Unauthorized),
-            StatusCode::FORBIDDEN => Some(Problem::Forbidden),
-            _ => Some(Problem::Error),
-        };
-        if let Some(problem) = problem {
-            return Err(failed(problem, &status.to_string()));
-        }
-        let mut body = Vec::new();
-        while let Some(chunk) =
-            response.chunk().await.map_err(|_cause| failed(Problem::Unreadable, "the response is truncated"))?
-        {
-            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(failed(Problem::TooLarge, &format!("the response exceeds {MAX_RESPONSE_BYTES} bytes")));
-            }
-            body.extend_from_slice(&chunk);
-        }
-        shape.parse(&body).map_err(|_cause| failed(Problem::Unreadable, "the response is not valid JSON"))
-    }
+/// One address of a source. All requests of a reading use the same one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Server<'a> {
+    pub(super) endpoint: &'a Endpoint,
+    pub(super) url: &'a Url,
+}
 
-    /// The file is read each time, so that a secret can be replaced while the agent runs.
-    fn authorized(&self, request: RequestBuilder) -> Result<RequestBuilder, Failed> {
-        let Some((scheme, file)) = &self.config.credential else { return Ok(request) };
-        let text = quartermaster_types::text::read(file);
-        let text = text.map_err(|error| Failed::new(Problem::Unauthorized, format!("{}: {error}", file.display())))?;
-        Ok(match scheme {
-            Scheme::Basic { user } => request.basic_auth(user, text.lines().next()),
-            Scheme::Bearer => request.bearer_auth(text.trim()),
-            Scheme::ApiKey => request.header(AUTHORIZATION, format!("ApiKey {}", text.trim())),
+impl Server<'_> {
+    /// Returns what `shape` keeps of the JSON at a path below the URL. The path may have a query. `permission` is what
+    /// the server requires for it.
+    pub(super) async fn get(self, path: &str, permission: &str, shape: Shape) -> Result<Value, Failed> {
+        let fetch = async {
+            let url = Url::parse(&format!("{}/{path}", self.url.as_str().trim_end_matches('/')));
+            let url = url.map_err(|error| Failed::new(Problem::Error, error.to_string()))?;
+            let body = self.endpoint.get(&url, "application/json", MAX_RESPONSE_BYTES).await?;
+            shape.parse(&body).map_err(|_cause| Failed::new(Problem::Unreadable, "the response is not valid JSON"))
+        };
+        fetch.await.map_err(|failed| {
+            let route = path.split('?').next().unwrap_or(path);
+            let failed = Failed { why: format!("GET /{route}: {}", failed.why), ..failed };
+            if failed.problem == Problem::Forbidden {
+                failed.hint(&format!("grant the user {permission}"))
+            } else {
+                failed
+            }
         })
     }
 }
 
-/// Returns the innermost error: those around it only say that a request has failed.
-fn cause(error: &(dyn Error + 'static)) -> String {
-    let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
-    match find_cause(error) {
-        Some(rustls::Error::InvalidCertificate(CertificateError::Other(other)))
-            if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)) =>
-        {
-            "the certificate is self-signed: set certificate_sha256 instead of ca".to_owned()
-        }
-        Some(rustls::Error::InvalidCertificate(_)) => format!("{cause}; set ca or certificate_sha256"),
-        _ => cause,
-    }
+/// Returns the error for a response that lacks a required field.
+pub(super) fn missing(what: &str) -> Failed {
+    Failed::new(Problem::Unreadable, format!("the response has no {what}: check the kind and url settings"))
+}
+
+/// Returns true if the server does not offer a route to this user, as opposed to failing for the moment.
+pub(super) fn is_unavailable(failed: &Failed) -> bool {
+    let transient = [StatusCode::UNAUTHORIZED, StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS];
+    failed.status.is_some_and(|status| status.is_client_error() && !transient.contains(&status))
 }

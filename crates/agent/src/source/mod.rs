@@ -1,29 +1,40 @@
 //! Reads other license servers through their documented APIs, using only GET requests, and builds a vendor-neutral
 //! report for each server.
 //!
-//! Only known fields are copied. Responses are never logged or quoted, because some contain the license text.
+//! Only known fields are copied. Response bodies are never logged, because some contain the license text.
 
 mod elastic;
 mod fetch;
 mod fields;
+mod found;
 mod redis;
 mod shape;
 mod splunk;
-mod tls;
 pub(crate) mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use jiff::Timestamp;
-use quartermaster_types::api::{Date, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport};
+use quartermaster_core::domain::source_verdict::MAX_VERDICT_ITEMS;
+use quartermaster_types::api::{
+    Date, SourceKind, SourceLicense, SourceProblem, SourceReading, SourceReport, SourceState,
+};
+use reqwest::Url;
+use tokio::time::{Instant, timeout};
 
+use self::fetch::Server;
+use self::found::Found;
 use crate::config::source::{SourceConfig, SourceSettings, decide};
 use crate::error::AgentError;
+use crate::http::{Clients, Endpoint, Failed, origin};
 
 /// Timeout for all requests to one source together.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for one of several URLs, if there is another one left to try.
+const URL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of sources that a single pass reads concurrently.
 const MAX_CONCURRENT_READS: usize = 200;
 /// Maximum number of licenses, and of meters, per source. This is the cluster's limit.
@@ -31,111 +42,144 @@ const MAX_PER_SOURCE: usize = 1_000;
 /// A daily counter is not read this close to midnight, because the server's clock may be on the other side of it.
 const MIDNIGHT: Duration = Duration::from_secs(120);
 
-/// The reason why a source could not be read.
-#[derive(Debug)]
-struct Failed {
-    problem: SourceProblem,
-    /// A human-readable description.
-    why: String,
-}
-
-impl Failed {
-    fn new(problem: SourceProblem, why: impl Into<String>) -> Failed {
-        Failed { problem, why: why.into() }
-    }
-
-    fn missing(what: &str) -> Failed {
-        Failed::new(SourceProblem::Unreadable, format!("the response has no {what}: check the kind and url settings"))
-    }
-}
-
-/// The data read from a source.
-#[derive(Debug, Default)]
-struct Found {
-    licenses: Vec<SourceLicense>,
-    meters: Vec<SourceMeter>,
-    /// Why some meters have no value.
-    partial: Option<Failed>,
-}
-
 /// The result of reading a source.
 #[derive(Debug)]
 pub struct Checked {
     /// The source's name.
     pub name: String,
     /// The report to send to the cluster.
-    pub report: SourceReport,
+    pub report: SourceReading,
     /// A description of the failure; empty on success.
     pub why: String,
+}
+
+impl Checked {
+    /// Returns the state that the source has according to this reading.
+    #[must_use]
+    pub fn state(&self) -> SourceState {
+        match &self.report.verdict {
+            _ if self.report.problem.is_some() => SourceState::Failing,
+            Some(verdict) if verdict.unlicensed => SourceState::Unlicensed,
+            Some(verdict) if verdict.violation => SourceState::Violation,
+            _ => SourceState::Ok,
+        }
+    }
 }
 
 /// A source and the client that reads it.
 #[derive(Debug)]
 pub(crate) struct Reader {
     config: SourceConfig,
-    http: reqwest::Client,
+    endpoint: Endpoint,
+    /// The index of the URL to try first.
+    preferred: AtomicUsize,
 }
 
 impl Reader {
-    /// Sources that trust the same certificates and use the same proxy share a client.
     pub(crate) fn all(sources: Vec<SourceConfig>) -> Result<Vec<Reader>, AgentError> {
-        let mut clients = BTreeMap::new();
-        let mut readers = Vec::new();
-        for config in sources {
-            let key = (config.trust.clone(), config.proxy.clone());
-            if !clients.contains_key(&key) {
-                let made = tls::client(&config.trust, config.proxy.as_ref());
-                let made = made.map_err(|why| AgentError::config(format!("source {}: {why}", config.name)))?;
-                clients.insert(key.clone(), made);
-            }
-            readers.push(Reader { http: clients[&key].clone(), config });
-        }
-        Ok(readers)
-    }
-
-    async fn read(&self) -> Checked {
-        let reading = async {
-            match self.config.kind {
-                SourceKind::Splunk => splunk::read(self).await,
-                SourceKind::Elastic => elastic::read(self).await,
-                _ => redis::read(self).await,
-            }
+        let mut clients = Clients::default();
+        let reader = |config: SourceConfig| {
+            let endpoint = clients.endpoint(config.endpoint.clone());
+            let endpoint = endpoint.map_err(|why| AgentError::config(format!("source {}: {why}", config.name)))?;
+            Ok(Reader { config, endpoint, preferred: AtomicUsize::new(0) })
         };
-        let began = Timestamp::now();
-        let late = format!("timed out after {} s", TIMEOUT.as_secs());
-        let found =
-            tokio::time::timeout(TIMEOUT, reading).await.unwrap_or(Err(Failed::new(SourceProblem::Timeout, late)));
-        match found {
-            Ok(found) if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE => self.failed(Failed::new(
-                SourceProblem::TooLarge,
-                format!("the source has more than {MAX_PER_SOURCE} licenses or meters"),
-            )),
-            Ok(found) => self.found(found, began),
-            Err(failed) => self.failed(failed),
-        }
+        sources.into_iter().map(reader).collect()
     }
 
-    fn found(&self, Found { mut licenses, mut meters, partial }: Found, at: Timestamp) -> Checked {
+    /// Tries the source's URLs in turn, starting with the one that worked last.
+    async fn read(&self) -> Checked {
+        let urls = &self.config.endpoint.urls;
+        let deadline = Instant::now() + TIMEOUT;
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut failures = Vec::new();
+        for tried in 0..urls.len() {
+            let at = (first + tried) % urls.len();
+            // If the time runs out, the next reading continues here.
+            self.preferred.store(at, Ordering::Relaxed);
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                break;
+            }
+            let limit = if tried + 1 < urls.len() { left.min(URL_TIMEOUT) } else { left };
+            let began = Timestamp::now();
+            let late = || Failed::new(SourceProblem::Timeout, format!("timed out after {:.0} s", limit.as_secs_f64()));
+            let failed = match timeout(limit, self.read_at(&urls[at])).await.unwrap_or_else(|_elapsed| Err(late())) {
+                Ok(found) => return self.found(found, began),
+                Err(failed) if urls.len() == 1 => failed,
+                Err(failed) => Failed { why: format!("{}: {}", origin(&urls[at]), failed.why), ..failed },
+            };
+            // The other nodes would count further failed logins toward a lockout.
+            if failed.problem == SourceProblem::Unauthorized {
+                return self.failed(failed);
+            }
+            failures.push(failed);
+        }
+        // While one of the URLs is down, it is not known that none of them is the license manager.
+        let problem = failures.iter().map(|failed| failed.problem).find(|one| *one != SourceProblem::NotManager);
+        let whys: Vec<String> = failures.into_iter().map(|failed| failed.why).collect();
+        self.failed(Failed::new(problem.unwrap_or(SourceProblem::NotManager), whys.join("; ")))
+    }
+
+    async fn read_at(&self, url: &Url) -> Result<Found, Failed> {
+        let server = Server { endpoint: &self.endpoint, url };
+        let found = match self.config.kind {
+            SourceKind::Splunk => Box::pin(splunk::read(server, self.config.zone.as_ref())).await,
+            SourceKind::Elastic => Box::pin(elastic::read(server)).await,
+            _ => Box::pin(redis::read(server, &self.config.name)).await,
+        }?;
+        if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE {
+            let why = format!("the source has more than {MAX_PER_SOURCE} licenses or meters");
+            return Err(Failed::new(SourceProblem::TooLarge, why));
+        }
+        Ok(found)
+    }
+
+    fn found(&self, found: Found, at: Timestamp) -> Checked {
+        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, partial } = found;
         let date = |at: Timestamp| self.config.zone.as_ref().map(|zone| zone.to_datetime(at).date());
         if date(at - MIDNIGHT) != date(at + MIDNIGHT) {
             meters.iter_mut().filter(|meter| meter.daily).for_each(|meter| meter.used = None);
         }
         // A list that changes between two pages may repeat an entry.
-        let mut ids = BTreeSet::new();
-        let mut names = BTreeSet::new();
+        let [mut ids, mut names, mut warned] = [(); 3].map(|()| BTreeSet::new());
         licenses.retain(|license| ids.insert(license.id.clone()));
         meters.retain(|meter| names.insert(meter.name.clone()));
+        verdict.warnings.retain(|one| warned.insert(one.meter.clone()));
+        let now = u64::try_from(at.as_millisecond()).unwrap_or(0);
+        let is_valid = |license: &SourceLicense| {
+            license.starts.is_none_or(|time| time.millis() <= now)
+                && license.expires.is_none_or(|time| now < time.millis())
+                && names.contains(&license.meter)
+        };
+        verdict.unlicensed |= !licenses.iter().any(is_valid);
+        verdict.warnings.sort_by_key(|one| std::cmp::Reverse(one.count));
+        verdict.warnings.truncate(MAX_VERDICT_ITEMS);
+        verdict.messages.sort_by_key(|one| !one.needs_attention);
+        verdict.messages.truncate(MAX_VERDICT_ITEMS);
+        // A complete reading clears the verdict without this field, which saves a second request to older nodes.
+        let is_implied = partial.is_none() && verdict == Default::default();
+        let verdict = (!is_verdict_partial && !is_implied).then_some(verdict);
         let day = date(at).and_then(|date| date.to_string().parse::<Date>().ok());
         let (problem, why) = partial.map(|failed| (failed.problem, failed.why)).unzip();
         let report =
             SourceReport { kind: self.config.kind, day, licenses: Some(licenses), meters: Some(meters), problem };
-        Checked { name: self.config.name.clone(), report, why: why.unwrap_or_default() }
+        Checked {
+            name: self.config.name.clone(),
+            report: SourceReading::new(report, verdict),
+            why: why.unwrap_or_default(),
+        }
     }
 
-    fn failed(&self, Failed { problem, why }: Failed) -> Checked {
-        let report =
-            SourceReport { kind: self.config.kind, day: None, licenses: None, meters: None, problem: Some(problem) };
-        Checked { name: self.config.name.clone(), report, why }
+    fn failed(&self, Failed { problem, why, .. }: Failed) -> Checked {
+        // A license peer has no licenses in use. After any other failure, the cluster keeps what it knows.
+        let is_peer = problem == SourceProblem::NotManager;
+        let (licenses, meters) = (is_peer.then(Vec::new), is_peer.then(Vec::new));
+        let report = SourceReport { kind: self.config.kind, day: None, licenses, meters, problem: Some(problem) };
+        Checked {
+            name: self.config.name.clone(),
+            report: SourceReading::new(report, is_peer.then(Default::default)),
+            why,
+        }
     }
 }
 

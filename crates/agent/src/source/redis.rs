@@ -1,11 +1,15 @@
 //! Reads the license and shard usage of a Redis Enterprise cluster. The fields `license` and `key` are never read.
 
-use quartermaster_types::api::{SourceLicense, Timestamp};
+use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
+use reqwest::StatusCode;
+use serde_json::Value;
 
-use super::fields::{meter, number, text};
+use super::MAX_PER_SOURCE;
+use super::fetch::{Server, missing};
+use super::fields::{is_true, meter, number, text};
+use super::found::Found;
 use super::shape::Shape;
-use super::tls::hash;
-use super::{Failed, Found, Reader};
+use crate::http::{Failed, hash};
 
 const FIELDS: &[&str] = &[
     "activation_date",
@@ -20,28 +24,42 @@ const FIELDS: &[&str] = &[
     "flash_shards_in_use",
 ];
 const LICENSE: Shape = Shape::Object(FIELDS, &[("features", Shape::List(&Shape::Scalar))]);
+const DATABASES: Shape = Shape::List(&Shape::Object(&["shards_count", "replication"], &[]));
 
-pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
-    let response = reader.get("v1/license", LICENSE).await?;
+pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Found, Failed> {
+    let response = server.get("v1/license", "the permission view_license", LICENSE).await;
+    let response = response.map_err(|failed| match failed.status {
+        Some(StatusCode::TEMPORARY_REDIRECT) => failed.hint(
+            "this node is not the cluster's master, so you can also use certificate_sha256 or enable handle_redirects \
+             on the cluster",
+        ),
+        Some(StatusCode::NOT_FOUND) => failed.hint("no license is installed, or url is wrong"),
+        _ => failed,
+    })?;
     let time = |field: &str| response[field].as_str().and_then(|text| text.parse::<Timestamp>().ok());
     let starts = time("activation_date");
     let expires = time("expiration_date");
     if !response["expired"].is_boolean() || expires.is_none() && !response["expiration_date"].is_null() {
-        return Err(Failed::missing("license"));
+        return Err(missing("license"));
     }
     let count = |field: &str| number(&response[field]);
     // Versions before 7.2 report no usage, and have one limit for all shards.
     let kinds = ["ram", "flash"]
         .map(|kind| (kind, count(&format!("{kind}_shards_limit")), count(&format!("{kind}_shards_in_use"))));
-    let used = kinds.iter().filter_map(|(.., used)| *used).reduce(u64::saturating_add);
-    let mut meters = vec![meter("shards", "shards", count("shards_limit"), used)];
+    let mut found = Found::default();
+    found.verdict.unlicensed = response["expired"] == true;
+    let used = match kinds.iter().filter_map(|(.., used)| *used).reduce(u64::saturating_add) {
+        None => found.optional("the number of shards", shards(server).await),
+        used => used,
+    };
+    found.meters.push(meter("shards", "shards", count("shards_limit"), used));
     let limited = kinds.into_iter().filter(|(_, limit, used)| limit.is_some_and(|limit| limit > 0 || *used > Some(0)));
-    meters.extend(limited.map(|(kind, limit, used)| meter(&format!("{kind} shards"), "shards", limit, used)));
+    found.meters.extend(limited.map(|(kind, limit, used)| meter(&format!("{kind} shards"), "shards", limit, used)));
     let is_trial = response["features"].as_array().is_some_and(|features| features.iter().any(|one| one == "trial"));
     let cluster = text(&response["cluster_name"]);
     let owner = text(&response["owner"]);
     // A license has no id, but is for one cluster.
-    let cluster_or_source = cluster.as_ref().unwrap_or(&reader.config.name);
+    let cluster_or_source = cluster.as_deref().unwrap_or(source);
     let [from, to] = [starts, expires].map(|time| time.map_or(0, Timestamp::millis));
     let license = SourceLicense {
         id: hash(format!("{cluster_or_source} {from} {to}").as_bytes())[..16].to_owned(),
@@ -53,5 +71,25 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
         amount: count("shards_limit"),
         unit: "shards".to_owned(),
     };
-    Ok(Found { licenses: vec![license], meters, partial: None })
+    found.licenses.push(license);
+    Ok(found)
+}
+
+/// Counts the shards of all databases. `shards_count` does not include replicas, but the license does.
+async fn shards(server: Server<'_>) -> Result<u64, Failed> {
+    // Without `fields`, the response would contain the databases' passwords.
+    let path = "v1/bdbs?fields=uid,shards_count,replication";
+    let response = server.get(path, "the permission view_all_bdbs_info", DATABASES).await?;
+    let databases = response.as_array().ok_or_else(|| missing("databases"))?;
+    if databases.len() > MAX_PER_SOURCE {
+        return Err(Failed::new(
+            SourceProblem::TooLarge,
+            format!("the source has more than {MAX_PER_SOURCE} databases"),
+        ));
+    }
+    let add = |sum: u64, database: &Value| {
+        let copies = if is_true(&database["replication"]) { 2 } else { 1 };
+        Some(sum.saturating_add(number(&database["shards_count"])?.saturating_mul(copies)))
+    };
+    databases.iter().try_fold(0, add).ok_or_else(|| missing("shards_count"))
 }

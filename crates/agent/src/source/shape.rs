@@ -21,8 +21,8 @@ pub(super) enum Shape {
     Object(&'static [&'static str], &'static [(&'static str, Shape)]),
     /// The first items of a list.
     List(&'static Shape),
-    /// The number of an object's fields.
-    Count,
+    /// The first values of an object, as a list.
+    Values(&'static Shape),
     /// The sum of an object's fields.
     Sum,
 }
@@ -44,7 +44,8 @@ impl Shape {
             Shape::Object(scalars, _) if scalars.contains(&name) => Some(Shape::Scalar),
             Shape::Object(_, nested) => nested.iter().find(|(known, _)| *known == name).map(|(_, shape)| *shape),
             Shape::Sum => Some(Shape::Scalar),
-            Shape::Scalar | Shape::List(_) | Shape::Count => None,
+            Shape::Values(shape) => Some(*shape),
+            Shape::Scalar | Shape::List(_) => None,
         }
     }
 }
@@ -102,23 +103,24 @@ impl<'de> Visitor<'de> for Shape {
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Value, A::Error> {
         let mut fields = Map::new();
+        let mut values = Vec::new();
         let mut total = 0_u64;
         while let Some(name) = object.next_key::<String>()? {
-            let Some(shape) = self.field(&name) else {
+            let Some(shape) = self.field(&name).filter(|_| values.len() < MAX_ITEMS) else {
                 object.next_value::<IgnoredAny>()?;
-                total += 1;
                 continue;
             };
             let value = object.next_value_seed(shape)?;
-            if matches!(self, Shape::Sum) {
-                total = total.saturating_add(number(&value).unwrap_or(0));
-            } else {
-                fields.insert(name, value);
+            match self {
+                Shape::Sum => total = total.saturating_add(number(&value).unwrap_or(0)),
+                Shape::Values(_) => values.push(value),
+                _ => drop(fields.insert(name, value)),
             }
         }
         Ok(match self {
             Shape::Object(..) => fields.into(),
-            Shape::Count | Shape::Sum => total.into(),
+            Shape::Values(_) => values.into(),
+            Shape::Sum => total.into(),
             Shape::Scalar | Shape::List(_) => Value::Null,
         })
     }
@@ -130,8 +132,10 @@ mod tests {
 
     use super::*;
 
-    const SHAPE: Shape =
-        Shape::Object(&["a", "b"], &[("list", Shape::List(&Shape::Scalar)), ("n", Shape::Count), ("sum", Shape::Sum)]);
+    const SHAPE: Shape = Shape::Object(
+        &["a", "b"],
+        &[("list", Shape::List(&Shape::Scalar)), ("n", Shape::Values(&Shape::Scalar)), ("sum", Shape::Sum)],
+    );
 
     fn kept(value: &Value) -> Value {
         SHAPE.parse(value.to_string().as_bytes()).unwrap()
@@ -141,7 +145,7 @@ mod tests {
     fn only_named_fields_of_the_right_type_are_kept() {
         let all =
             json!({"a": " x ", "b": [1], "c": 1, "list": [1.5, {}], "n": {"x": [], "y": 0}, "sum": {"x": 2, "y": "3"}});
-        assert_eq!(kept(&all), json!({"a": "x", "b": null, "list": [1.5, null], "n": 2, "sum": 5}));
+        assert_eq!(kept(&all), json!({"a": "x", "b": null, "list": [1.5, null], "n": [null, 0], "sum": 5}));
         assert_eq!(kept(&json!([{"a": 0}])), Value::Null);
         assert!(SHAPE.parse(b"{} x").is_err() && SHAPE.parse(b"{\"c\": [").is_err());
     }

@@ -1,81 +1,225 @@
-//! Reads a Splunk license manager's licenses, and today's usage for its active stacks and their pools.
+//! Reads a Splunk license manager's licenses, today's usage for its active stacks and their pools, and its verdict.
 
 use std::collections::BTreeSet;
 
-use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
+use jiff::tz::TimeZone;
+use quartermaster_types::api::{Severity, SourceLicense, SourceMessage, SourceProblem, SourceWarnings, Timestamp};
+use reqwest::StatusCode;
 use serde_json::Value;
 
+use super::MAX_PER_SOURCE;
+use super::fetch::{Server, missing};
 use super::fields::{is_true, meter, number, text, tidy};
+use super::found::Found;
 use super::shape::Shape;
-use super::{Failed, Found, MAX_PER_SOURCE, Reader};
+use crate::http::Failed;
 
+const PERMISSION: &str = "the capability license_read";
 /// The expiry of a perpetual license, in seconds since the Unix epoch.
 const PERPETUAL: u64 = 2_147_483_647;
 /// Every installation has licenses of these types, also if it does not use them.
 const BUILT_IN: [&str; 2] = ["free", "forwarder"];
+/// The quota of a license that only resets warnings or enables features.
+const NOMINAL_QUOTA: u64 = 1 << 20;
+/// The categories of messages that repeat what the meters and warning counts show.
+const COUNTED: [&str; 4] = ["license_window", "pool_over_quota", "stack_over_quota", "pool_warning_count"];
 
-/// The fields that are read of groups, licenses, stacks and pools.
+/// The fields that are read of the entries of all collections.
 const CONTENT: Shape = Shape::Object(
     &[
         "is_active",
         "stack_id",
         "type",
         "label",
+        "status",
         "creation_time",
         "expiration_time",
         "quota",
         "effective_quota",
         "is_unlimited",
         "used_bytes",
+        "max_violations",
+        "window_period",
+        "warning_count",
+        "manager_uri",
+        "master_uri",
+        "category",
+        "severity",
+        "description",
     ],
     &[
         ("stack_ids", Shape::List(&Shape::Scalar)),
+        ("active_pool_ids", Shape::List(&Shape::Scalar)),
+        ("features", Shape::Object(&["LocalSearch"], &[])),
         ("peers_usage_bytes", Shape::Sum),
         ("slaves_usage_bytes", Shape::Sum),
     ],
 );
 const ENTRY: Shape = Shape::Object(&["name"], &[("content", CONTENT)]);
-const PAGE: Shape = Shape::Object(&[], &[("paging", Shape::Object(&["total"], &[])), ("entry", Shape::List(&ENTRY))]);
+const PAGE: Shape =
+    Shape::Object(&["updated"], &[("paging", Shape::Object(&["total"], &[])), ("entry", Shape::List(&ENTRY))]);
 
-pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
-    let groups = list(reader, "groups").await?;
-    let active = groups.iter().filter(|(_, group)| is_true(&group["is_active"]));
-    let active = active.filter_map(|(_, group)| group["stack_ids"].as_array()).flatten();
-    let active: BTreeSet<String> = active.filter_map(Value::as_str).map(str::to_lowercase).collect();
-    let stack_of = |content: &Value| content["stack_id"].as_str().unwrap_or_default().to_lowercase();
+/// The name and content of an entry.
+type Entry = (String, Value);
+
+/// The entries of a collection, and the server's local time.
+#[derive(Debug, Default)]
+struct Feed {
+    entries: Vec<Entry>,
+    total: u64,
+    updated: String,
+}
+
+pub(super) async fn read(server: Server<'_>, zone: Option<&TimeZone>) -> Result<Found, Failed> {
     let mut found = Found::default();
-    for (hash, license) in list(reader, "licenses").await? {
-        let stack = stack_of(&license);
-        let kind = text(&license["type"]).unwrap_or_default();
-        if BUILT_IN.contains(&&*kind) && !active.contains(&stack) {
-            continue;
-        }
-        let time = |seconds: u64| Timestamp::from_millis(seconds.saturating_mul(1_000));
-        let expires = number(&license["expiration_time"]).ok_or_else(|| Failed::missing("expiration_time"))?;
-        found.licenses.push(SourceLicense {
-            label: text(&license["label"]).unwrap_or_else(|| tidy(&hash)),
-            id: tidy(&hash),
-            kind,
-            starts: number(&license["creation_time"]).map(time),
-            expires: (expires != PERPETUAL).then(|| time(expires)),
-            meter: tidy(&format!("stack {stack}")),
-            amount: quota(&license),
-            unit: "bytes".to_owned(),
-        });
-    }
-    let stacks = list(reader, "stacks").await?;
-    let pools = list(reader, "pools").await?;
-    for (id, stack) in stacks.iter().map(|(id, stack)| (id.to_lowercase(), stack)).filter(|(id, _)| active.contains(id))
-    {
-        let own = || pools.iter().filter(|(_, pool)| stack_of(pool) == id);
+    check_local(server, &mut found).await?;
+    let groups = list(server, "groups").await?;
+    let active = groups.entries.iter().filter(|(_, group)| is_true(&group["is_active"]));
+    let active: BTreeSet<String> = active.flat_map(|(_, group)| words(&group["stack_ids"])).collect();
+    let licenses = list(server, "licenses").await?.entries;
+    add_licenses(&mut found, &licenses, &active)?;
+    let mut stacks = list(server, "stacks").await?.entries;
+    stacks.iter_mut().for_each(|(id, _)| *id = id.to_lowercase());
+    stacks.retain(|(id, _)| active.contains(id));
+    let pools = list(server, "pools").await?.entries;
+    for (id, stack) in &stacks {
+        let own = || pools.iter().filter(|(_, pool)| stack_of(pool) == *id);
         let sum = own().try_fold(0, |sum: u64, (_, pool)| Some(sum.saturating_add(used(pool)?)));
         found.meters.push(meter(&format!("stack {id}"), "bytes", quota(stack), sum));
         found.meters.extend(own().map(|(name, pool)| meter(&format!("pool {name}"), "bytes", quota(pool), used(pool))));
     }
+    found.verdict.messages.extend(zone.and_then(|zone| wrong_zone(zone, &groups.updated)));
+    // There can be many thousands of peers and messages, so only the most important page of each is read.
+    let by_warnings = format!("count={MAX_PER_SOURCE}&sort_key=warning_count&sort_mode=num&sort_dir=desc");
+    if let Some(peers) = found.optional("the warnings", renamed(server, ["peers", "slaves"], &by_warnings).await) {
+        let counts = stacks.iter().map(|stack| warnings(stack, &licenses, &pools, &peers.entries));
+        found.verdict.warnings = counts.collect();
+    }
+    let is_exhausted = |one: &SourceWarnings| one.limit.is_some_and(|limit| one.count >= limit);
+    found.verdict.violation |= found.verdict.warnings.iter().any(is_exhausted);
+    let newest = format!("count={MAX_PER_SOURCE}&sort_key=create_time&sort_mode=num&sort_dir=desc");
+    if let Some(messages) = found.optional("the messages", page(server, "messages", &newest).await) {
+        add_messages(&mut found, &messages.entries);
+    }
+    found.is_verdict_partial = found.partial.is_some();
     Ok(found)
 }
 
-/// Returns a pool's `quota` may be `MAX`.
+/// Reads the server's own license state. Fails if the server is not a license manager, or may not be one.
+async fn check_local(server: Server<'_>, found: &mut Found) -> Result<(), Failed> {
+    let local = renamed(server, ["localpeer", "localslave"], "count=1").await;
+    let Some(local) = found.optional("the server's role", local) else {
+        return found.partial.take().map_or(Ok(()), Err);
+    };
+    let Some((_, local)) = local.entries.first() else { return Ok(()) };
+    let manager = text(&local["manager_uri"]).or_else(|| text(&local["master_uri"]));
+    if let Some(manager) = manager.filter(|manager| !manager.eq_ignore_ascii_case("self")) {
+        let why = format!("the server is a license peer; its license manager is {manager}: set url to that address");
+        return Err(Failed::new(SourceProblem::NotManager, why));
+    }
+    found.verdict.violation = local["features"]["LocalSearch"] == "DISABLED_DUE_TO_VIOLATION";
+    Ok(())
+}
+
+fn add_licenses(found: &mut Found, licenses: &[Entry], active: &BTreeSet<String>) -> Result<(), Failed> {
+    let real = licenses.iter().filter(|(_, license)| quota(license) != Some(NOMINAL_QUOTA));
+    let has_real_quota: BTreeSet<String> = real.map(|(_, license)| stack_of(license)).collect();
+    found.verdict.unlicensed = true;
+    for (hash, license) in licenses {
+        let stack = stack_of(license);
+        let kind = text(&license["type"]).unwrap_or_default();
+        if BUILT_IN.contains(&&*kind) && !active.contains(&stack) {
+            continue;
+        }
+        let label = text(&license["label"]).unwrap_or_else(|| tidy(hash));
+        // A reset license is meant to expire, so it is listed but does not count toward its stack.
+        let is_reset = label.ends_with("Reset Warnings")
+            || quota(license) == Some(NOMINAL_QUOTA) && has_real_quota.contains(&stack);
+        if !is_reset && active.contains(&stack) && is_valid(license) {
+            found.verdict.unlicensed = false;
+        }
+        let time = |seconds: u64| Timestamp::from_millis(seconds.saturating_mul(1_000));
+        let expires = number(&license["expiration_time"]).ok_or_else(|| missing("expiration_time"))?;
+        found.licenses.push(SourceLicense {
+            label,
+            id: tidy(hash),
+            kind,
+            starts: number(&license["creation_time"]).map(time),
+            expires: (expires != PERPETUAL).then(|| time(expires)),
+            meter: if is_reset { String::new() } else { tidy(&format!("stack {stack}")) },
+            amount: quota(license),
+            unit: "bytes".to_owned(),
+        });
+    }
+    Ok(())
+}
+
+/// Returns the highest warning count among the peers that use a stack.
+fn warnings((id, stack): &Entry, licenses: &[Entry], pools: &[Entry], peers: &[Entry]) -> SourceWarnings {
+    let own_pools = pools.iter().filter(|(_, pool)| stack_of(pool) == *id);
+    let own_pools: BTreeSet<String> = own_pools.map(|(name, _)| name.to_lowercase()).collect();
+    let uses_stack = |peer: &Value| match &peer["active_pool_ids"] {
+        Value::Null => words(&peer["stack_ids"]).any(|other| other == *id),
+        active => words(active).any(|pool| own_pools.contains(&pool)),
+    };
+    let counts =
+        peers.iter().filter(|(_, peer)| uses_stack(peer)).filter_map(|(_, peer)| number(&peer["warning_count"]));
+    // Older versions only have these terms in the licenses.
+    let term = |field: &str| {
+        let valid = licenses.iter().filter(|(_, license)| stack_of(license) == *id && is_valid(license));
+        let of_licenses = valid.filter_map(|(_, license)| number(&license[field])).max();
+        number(&stack[field]).or(of_licenses).filter(|term| *term > 0)
+    };
+    SourceWarnings {
+        meter: tidy(&format!("stack {id}")),
+        count: counts.max().unwrap_or(0),
+        limit: term("max_violations"),
+        window_days: term("window_period"),
+    }
+}
+
+fn add_messages(found: &mut Found, messages: &[Entry]) {
+    let mut seen = BTreeSet::new();
+    for (_, message) in messages {
+        let category = text(&message["category"]).unwrap_or_default();
+        let is_violation = category.starts_with("pool_violated_");
+        found.verdict.violation |= is_violation;
+        let severity = Severity::from(message["severity"].as_str().unwrap_or_default());
+        let is_shown = is_violation || COUNTED.contains(&&*category);
+        let needs_attention = !is_shown && (severity == Severity::Error || category.starts_with("orphan_"));
+        let text = text(&message["description"]).unwrap_or(category);
+        if seen.insert((text.clone(), needs_attention)) {
+            found.verdict.messages.push(SourceMessage { severity, text, needs_attention });
+        }
+    }
+}
+
+/// Returns a message if the UTC offset of the server's time is not that of the configured zone.
+fn wrong_zone(zone: &TimeZone, updated: &str) -> Option<SourceMessage> {
+    let updated = chrono::DateTime::parse_from_rfc3339(updated).ok()?;
+    let expected = zone.to_offset(jiff::Timestamp::from_second(updated.timestamp()).ok()?).seconds();
+    let (found, expected) = (*updated.offset(), chrono::FixedOffset::east_opt(expected)?);
+    let text = format!(
+        "the server's time is UTC{found}, but the configured zone is UTC{expected}: set zone to the server's time \
+         zone, or clear the time zone preference of the agent's user on the server"
+    );
+    (found != expected).then_some(SourceMessage { severity: Severity::Warn, text, needs_attention: true })
+}
+
+fn stack_of(content: &Value) -> String {
+    content["stack_id"].as_str().unwrap_or_default().to_lowercase()
+}
+
+/// Returns the strings in a list, in lowercase.
+fn words(list: &Value) -> impl Iterator<Item = String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_lowercase)
+}
+
+fn is_valid(license: &Value) -> bool {
+    license["status"].as_str().is_none_or(|status| status.eq_ignore_ascii_case("valid"))
+}
+
+/// Returns a quota in bytes, or `None` if it is unlimited or a pool's `MAX` without an effective quota.
 fn quota(content: &Value) -> Option<u64> {
     number(&content["effective_quota"])
         .or_else(|| number(&content["quota"]))
@@ -87,19 +231,33 @@ fn used(pool: &Value) -> Option<u64> {
     ["used_bytes", "peers_usage_bytes", "slaves_usage_bytes"].into_iter().find_map(|field| number(&pool[field]))
 }
 
-/// Name and content of all entries. `count=0` asks for all, but a proxy or a limit may cut them into pages.
-async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>, Failed> {
+async fn page(server: Server<'_>, collection: &str, query: &str) -> Result<Feed, Failed> {
+    let path = format!("services/licenser/{collection}?output_mode=json&{query}");
+    let mut page = server.get(&path, PERMISSION, PAGE).await?;
+    let total = number(&page["paging"]["total"]).unwrap_or_default();
+    let mut feed = Feed { entries: Vec::new(), total, updated: text(&page["updated"]).unwrap_or_default() };
+    for entry in page.get_mut("entry").and_then(Value::as_array_mut).ok_or_else(|| missing("entry"))? {
+        let name = text(&entry["name"]).ok_or_else(|| missing("name"))?;
+        feed.entries.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
+    }
+    Ok(feed)
+}
+
+/// Returns a page of a collection that was renamed in version 9.
+async fn renamed(server: Server<'_>, [new, old]: [&str; 2], query: &str) -> Result<Feed, Failed> {
+    match page(server, new, query).await {
+        Err(Failed { status: Some(StatusCode::NOT_FOUND), .. }) => page(server, old, query).await,
+        other => other,
+    }
+}
+
+/// Returns all entries. `count=0` asks for all, but a proxy or a limit may cut them into pages.
+async fn list(server: Server<'_>, collection: &str) -> Result<Feed, Failed> {
     let mut all = Vec::new();
     loop {
         let offset = all.len();
-        let mut page = reader
-            .get(&format!("services/licenser/{collection}?output_mode=json&count=0&offset={offset}"), PAGE)
-            .await?;
-        let total = number(&page["paging"]["total"]).unwrap_or_default();
-        for entry in page.get_mut("entry").and_then(Value::as_array_mut).ok_or_else(|| Failed::missing("entry"))? {
-            let name = text(&entry["name"]).ok_or_else(|| Failed::missing("name"))?;
-            all.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
-        }
+        let Feed { entries, total, updated } = page(server, collection, &format!("count=0&offset={offset}")).await?;
+        all.extend(entries);
         if total.max(all.len() as u64) > MAX_PER_SOURCE as u64 {
             return Err(Failed::new(
                 SourceProblem::TooLarge,
@@ -107,10 +265,10 @@ async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>,
             ));
         }
         if all.is_empty() && collection == "groups" || all.len() == offset && (offset as u64) < total {
-            return Err(Failed::missing(collection));
+            return Err(missing(collection));
         }
         if all.len() as u64 >= total {
-            return Ok(all);
+            return Ok(Feed { entries: all, total, updated });
         }
     }
 }

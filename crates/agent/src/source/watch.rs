@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_types::api::{Refusal, SourceProblem};
+use quartermaster_types::api::{Refusal, SourceProblem, SourceReading};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
-use super::tls::hash;
-use super::{Checked, Failed, MAX_CONCURRENT_READS, Reader};
+use super::{Checked, MAX_CONCURRENT_READS, Reader};
 use crate::clock::now_ms;
 use crate::error::AgentError;
+use crate::http::{Failed, hash};
 use crate::send::login::Login;
 use crate::send::{Connection, send};
 use crate::spool::disk::Disk;
@@ -80,8 +80,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
 ) -> Result<Checked, AgentError> {
     let read = reader.read_unless_refused(login).await;
-    let request = Request::post(["sources", &read.name, "readings"]).json(&read.report);
-    let sent = timeout(REPORT_TIMEOUT, send(cluster, request))
+    let sent = timeout(REPORT_TIMEOUT, Box::pin(report(cluster, &read)))
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
@@ -95,11 +94,27 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     }
 }
 
+/// Sends a reading. Nodes before version 0.4 reject its verdict as an unknown field, so they get it again without one.
+async fn report<C: Fn() -> Result<Client, ClientError>>(
+    cluster: &Mutex<Connection<C>>,
+    read: &Checked,
+) -> Result<(), ClientError> {
+    let request = |reading: &SourceReading| Request::post(["sources", &read.name, "readings"]).json(reading);
+    match send(cluster, request(&read.report)).await {
+        Err(ClientError::Refused { status: 400, error, .. }) if error.message.contains("unknown field `verdict`") => {
+            send(cluster, request(&read.report.clone().without_verdict())).await
+        }
+        sent => sent,
+    }
+}
+
 impl Reader {
     fn login(&self, disk: &Disk) -> Login {
         // Changed settings allow a new login attempt.
-        let settings = format!("{} {} {:?}", self.config.name, self.config.url, self.config.credential);
-        let files = self.config.credential.iter().map(|(_, file)| file.clone()).collect();
+        let endpoint = &self.config.endpoint;
+        let urls: Vec<&str> = endpoint.urls.iter().map(|url| url.as_str()).collect();
+        let settings = format!("{} {} {:?}", self.config.name, urls.join(" "), endpoint.credential);
+        let files = endpoint.credential.iter().map(|(_, file)| file.clone()).collect();
         Login::of_source(disk.clone(), files, &self.config.name, &hash(settings.as_bytes())[..16])
     }
 

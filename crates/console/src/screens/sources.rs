@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use quartermaster_types::api::{
-    self as api, Source, SourceDay, SourceLicense, SourceMeter, SourceState, WatchedLicense, amount_text,
+    self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, WatchedLicense,
+    amount_text,
 };
 
 use crate::api::Result;
@@ -24,14 +25,16 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         sorted_by: "Expires",
         ..List::default()
     };
-    let licenses = licenses.section(visit, |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
-        let sources = match &sources[..] {
-            [one] => visit.named("source", one),
-            many => Cell::text(joined(many)),
-        };
-        let used = usage(*used, *limit, &license.unit).note(&license.meter);
-        vec![label(license), sources, gives(license), used, visit.clock.end(license.expires)]
-    });
+    let licenses =
+        licenses.section(visit, |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
+            let sources = match &sources[..] {
+                [one] => visit.named("source", one),
+                many => Cell::text(joined(many)),
+            };
+            let note = if *estimated { format!("{} (estimate)", license.meter) } else { license.meter.clone() };
+            let used = usage(*used, *limit, &license.unit).note(note);
+            vec![label(license), sources, gives(license), used, visit.clock.end(license.expires)]
+        });
     let sources = List {
         title: "Servers",
         name: "sources",
@@ -50,14 +53,18 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
 pub(super) async fn source(visit: &Visit) -> Result<Page> {
     let source: Source = visit.api.get(Url::api("sources").join(visit.name()?)).await?;
-    let facts = Block::facts([
+    let verdict = source.verdict.clone().unwrap_or_default();
+    let facts = [
         ("Product", Cell::text(words(source.kind.as_str()))),
         ("State", state(&source)),
         ("Last read", visit.clock.relative(source.read_at)),
-    ]);
+    ];
+    let warnings = verdict.warnings.iter().map(|one| ("Warnings", Cell::text(one.to_string()).note(&one.meter)));
+    let facts = Block::facts(facts.into_iter().chain(warnings));
     let licenses = source.licenses.iter().map(|one| vec![label(one), gives(one), visit.clock.end(one.expires)]);
     let meters = source.meters.iter().map(|one| {
         let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
+        let name = if verdict.estimated.contains(&one.name) { name.note("estimate") } else { name };
         vec![name, usage(one.used, one.limit, &one.unit), visit.clock.relative(one.read_at)]
     });
     let with_license: BTreeSet<&String> = source.licenses.iter().map(|license| &license.meter).collect();
@@ -74,8 +81,22 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         .section(
             Section::new("Licenses").half().block(Table::new(&["License", "Grants", "Expires"], licenses).or("None.")),
         )
+        .section(messages(&verdict.messages))
         .section(history)
         .section(Section::new("Meters").block(Table::new(&["Meter", "In use", "Read"], meters).or("None."))))
+}
+
+fn messages(messages: &[SourceMessage]) -> Option<Section> {
+    let row = |one: &SourceMessage| {
+        let tone = match one.severity {
+            Severity::Error => Tone::Bad,
+            Severity::Warn => Tone::Warning,
+            _ => Tone::Info,
+        };
+        vec![Cell::badge(tone, &one.severity.as_str().to_lowercase()), Cell::text(&one.text)]
+    };
+    let table = Table::new(&["Severity", "Message"], messages.iter().map(row));
+    (!messages.is_empty()).then(|| Section::new("Messages").block(table.or("None.")))
 }
 
 /// Charts a meter's daily values. Days without a reading are omitted.
@@ -87,7 +108,8 @@ async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Sec
         parts: vec![one.used],
         limit: one.limit,
     };
-    let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, "Daily peak") };
+    let peak = if days.items.iter().any(|day| day.estimated) { "Estimated daily peak" } else { "Daily peak" };
+    let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, peak) };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
     let section = Section::new(&format!("{}: days with readings", meter.name));
     Ok(if bars.is_empty() {
@@ -117,6 +139,13 @@ fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {
 }
 
 fn state(source: &Source) -> Cell {
-    let tone = if source.state == SourceState::Ok { Tone::Good } else { Tone::Warning };
-    Cell::badge(tone, source.state.as_str()).note(source.problem.map(|one| words(one.as_str())).unwrap_or_default())
+    let tone = match source.state {
+        SourceState::Ok => Tone::Good,
+        SourceState::Unlicensed | SourceState::Violation => Tone::Bad,
+        _ => Tone::Warning,
+    };
+    let warned = source.verdict.iter().flat_map(|verdict| &verdict.warnings).filter(|one| one.count > 0);
+    let warned = warned.max_by_key(|one| one.count).map(ToString::to_string);
+    let note = source.problem.map(|one| words(one.as_str())).or(warned);
+    Cell::badge(tone, source.state.as_str()).note(note.unwrap_or_default())
 }

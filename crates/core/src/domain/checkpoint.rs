@@ -37,6 +37,7 @@ use super::seat::{QueueEntry, Session, cover};
 use super::slave::Slave;
 use super::slave::table::Slaves;
 use super::source::Source;
+use super::source_verdict::Verdict;
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::late::DayQuotas;
@@ -119,6 +120,8 @@ enum Chunk {
     UserSources(Vec<(Name, Name)>),
     /// The licenses assigned to each session (since rules version 8).
     Covers(Vec<cover::Entry>),
+    /// The verdict of a source in an earlier chunk (since rules version 8). Omitted if it is empty.
+    SourceVerdict(Name, Arc<Verdict>),
 }
 
 /// Seat data without the large collections.
@@ -201,7 +204,7 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
     let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
-    let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
+    let sources = source_chunks(state);
     let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
     let chunks = chunks.chain(limit_chunks(state)).chain(end);
     let format = if state.rules.has_upgraded_checkpoints() { UPGRADED_FORMAT } else { CHUNK_FORMAT };
@@ -223,6 +226,15 @@ fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
     let covers = chunked(seats.covers.entries(), |part| Chunk::Covers(part.collect()));
     proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers)
+}
+
+/// Returns the chunks for sources and their verdicts. There are no verdicts before rules version 8.
+fn source_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    state.sources.iter().flat_map(|(name, source)| {
+        let has_verdict = *source.verdict != Verdict::default();
+        let verdict = has_verdict.then(|| Chunk::SourceVerdict(name.clone(), Arc::clone(&source.verdict)));
+        std::iter::once(Chunk::Source(name.clone(), Arc::clone(source))).chain(verdict)
+    })
 }
 
 /// Returns the chunks for token use and expired tokens. There are none before rules version 8.
@@ -371,6 +383,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
         Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
+        Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
         Chunk::FairUse(entries) => entries.into_iter().for_each(|entry| state.fair_use.load(entry)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
@@ -459,6 +472,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::Covers(_)
         | Chunk::Outage(_)
         | Chunk::Source(..)
+        | Chunk::SourceVerdict(..)
         | Chunk::FairUse(_)
         | Chunk::UserSources(_)
         | Chunk::Silent(_) => {}

@@ -32,6 +32,7 @@ pub mod rules;
 pub mod seat;
 pub mod slave;
 pub mod source;
+pub mod source_verdict;
 pub mod state;
 pub mod time;
 pub mod usage;

@@ -126,6 +126,10 @@ predicates! {
         demotes_repeats,
         /// Users can be bound to a source.
         binds_users_to_sources,
+        /// A source's own verdict on its licensing is stored.
+        has_source_verdicts,
+        /// A source's daily counter keeps its highest value of each day instead of its last.
+        keeps_source_counter_peaks,
         /// API tokens can be restricted from creating credentials.
         has_restricted_tokens,
         /// The last use of each token is recorded.

@@ -13,6 +13,7 @@ use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
+use super::source_verdict::Verdict;
 use super::state::State;
 use super::time::{Day, Moment};
 
@@ -46,6 +47,8 @@ pub enum SourceCommand {
     },
     /// Removes the source and its history.
     Forget { source: Name },
+    /// Like `Report`, for a source whose verdict has changed. Only since rules version 8.
+    Assess { source: Name, description: Option<Arc<Description>>, reading: Reading, verdict: Arc<Verdict> },
 }
 
 /// An event about a source.
@@ -57,6 +60,8 @@ pub enum SourceEvent {
     Read { source: Name, reading: Reading },
     /// The source was removed.
     Forgotten { source: Name },
+    /// The source's verdict changed.
+    Assessed { source: Name, verdict: Arc<Verdict> },
 }
 
 /// The licenses and limits of a source, which rarely change.
@@ -120,6 +125,9 @@ pub struct Source {
     pub read: Option<Moment>,
     /// The values of its meters.
     pub series: BTreeMap<Name, Series>,
+    /// The server's own assessment. Checkpoints store it in a separate chunk.
+    #[serde(skip)]
+    pub verdict: Arc<Verdict>,
 }
 
 /// The values of a meter.
@@ -132,7 +140,7 @@ pub struct Series {
     pub days: Arc<Vec<MeterDay>>,
 }
 
-/// A daily meter's last value of a day, or a gauge's highest.
+/// A meter's highest value of a day. Before rules version 8, it is the last value for a daily meter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeterDay {
     pub day: Day,
@@ -145,8 +153,10 @@ impl SourceCommand {
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {
-            SourceCommand::Report { description: Some(_), .. } => CommandKind::DescribeSource,
-            SourceCommand::Report { description: None, .. } => CommandKind::ReadSource,
+            SourceCommand::Report { description: Some(_), .. } | SourceCommand::Assess { description: Some(_), .. } => {
+                CommandKind::DescribeSource
+            }
+            SourceCommand::Report { .. } | SourceCommand::Assess { .. } => CommandKind::ReadSource,
             SourceCommand::Forget { .. } => CommandKind::ForgetSource,
         }
     }
@@ -154,7 +164,9 @@ impl SourceCommand {
     /// Returns the source's name.
     #[must_use]
     pub const fn source(&self) -> &Name {
-        let (SourceCommand::Report { source, .. } | SourceCommand::Forget { source }) = self;
+        let (SourceCommand::Report { source, .. }
+        | SourceCommand::Assess { source, .. }
+        | SourceCommand::Forget { source }) = self;
         source
     }
 }
@@ -165,6 +177,7 @@ impl SourceEvent {
     pub const fn source(&self) -> &Name {
         let (SourceEvent::Described { source, .. }
         | SourceEvent::Read { source, .. }
+        | SourceEvent::Assessed { source, .. }
         | SourceEvent::Forgotten { source }) = self;
         source
     }
@@ -173,7 +186,9 @@ impl SourceEvent {
 pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
     let source = command.source().clone();
     let exists = state.sources.contains_key(command.source());
-    let SourceCommand::Report { description, reading, .. } = command else {
+    let (SourceCommand::Report { description, reading, .. } | SourceCommand::Assess { description, reading, .. }) =
+        command
+    else {
         if !exists {
             return Err(Refusal::NoSuchSource { source: shortened(&source) });
         }
@@ -193,11 +208,17 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
         check_description(state, &source, &description, factor * MAX_SOURCE_ITEMS)?;
         events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
     }
+    if let SourceCommand::Assess { verdict, .. } = command
+        && state.rules.has_source_verdicts()
+    {
+        verdict.check()?;
+        events.push(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) }));
+    }
     events.push(Event::Source(SourceEvent::Read { source, reading: reading.clone() }));
     Ok(events)
 }
 
-fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
+pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
     if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
 }
 
@@ -236,10 +257,12 @@ fn check_description(state: &State, name: &Name, description: &Description, most
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
     let now = state.now;
     let today = state.calendar.today;
+    let keeps_peaks = state.rules.keeps_source_counter_peaks();
     let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
     match event {
         SourceEvent::Described { description, .. } => source.described(description),
-        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today),
+        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, keeps_peaks),
+        SourceEvent::Assessed { verdict, .. } => source.verdict = Arc::clone(verdict),
         SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
     }
 }
@@ -256,7 +279,7 @@ impl Source {
     }
 
     /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
-    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day) {
+    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, keeps_peaks: bool) {
         (self.kind, self.problem, self.tried) = (reading.kind.clone(), reading.problem.clone(), now);
         if reading.problem.is_empty() {
             self.read = Some(now);
@@ -270,7 +293,7 @@ impl Source {
             let days = Arc::make_mut(&mut series.days);
             let new = MeterDay { day, used, limit: meter.limit };
             match days.binary_search_by_key(&day, |one| one.day) {
-                Ok(at) if meter.daily => days[at] = new,
+                Ok(at) if meter.daily && !keeps_peaks => days[at] = new,
                 Ok(at) => days[at] = MeterDay { used: used.max(days[at].used), ..new },
                 Err(at) => days.insert(at, new),
             }

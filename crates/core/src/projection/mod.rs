@@ -19,6 +19,7 @@ pub mod select;
 pub mod slave_search;
 pub mod slave_usage;
 pub mod slaves;
+pub mod source_sharing;
 pub mod sources;
 pub mod subject;
 pub mod top;

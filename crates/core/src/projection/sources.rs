@@ -1,8 +1,11 @@
 //! The status of sources: whether agents are polling them, which values are up to date, and when their licenses expire.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_types::api::SourceState;
 
 use super::messages::EXPIRY_DAYS;
+use crate::domain::name::Name;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
 
@@ -11,11 +14,81 @@ pub const CURRENT_MS: u64 = 10 * 60_000;
 const DAY_MS: u64 = 86_400_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 const RENEWAL_MS: u64 = DAY_MS;
+/// A license that starts within this time before another one expires is taken to be its renewal.
+const EARLY_RENEWAL_MS: u64 = 90 * DAY_MS;
+/// Number of days whose usage must fit into an early renewal.
+const PEAK_DAYS: usize = 7;
+/// The percentage of its limit at which a meter is nearly full.
+pub const NEARLY_FULL: u128 = 90;
 
 /// Returns true if no agent reports on the source any more.
 #[must_use]
 pub fn is_silent(source: &Source, now: Moment) -> bool {
     source.tried.plus_ms(CURRENT_MS) < now
+}
+
+/// Returns true if the server has no valid license in use, either by its own verdict or by the licenses' dates. A source
+/// that has never been read is not known to be unlicensed.
+#[must_use]
+pub fn is_unlicensed(source: &Source, now: Moment) -> bool {
+    let is_valid = |license: &SourceLicense| {
+        (license.starts..license.expires).contains(&now) && meter_named(source, &license.meter).is_some()
+    };
+    let licenses = &source.description.licenses;
+    let is_known = source.problem.is_empty() || !licenses.is_empty();
+    source.verdict.unlicensed || is_known && !licenses.iter().any(is_valid)
+}
+
+/// Returns the state of a source. A state that describes the server is only returned while its readings succeed.
+#[must_use]
+pub fn state_of(source: &Source, now: Moment) -> SourceState {
+    if is_silent(source, now) {
+        SourceState::Silent
+    } else if !source.problem.is_empty() {
+        SourceState::Failing
+    } else if is_unlicensed(source, now) {
+        SourceState::Unlicensed
+    } else if source.verdict.violation {
+        SourceState::Violation
+    } else {
+        SourceState::Ok
+    }
+}
+
+/// Returns a predicate for the meters that need no alert of their own, because another alert about the source has the
+/// same cause. That is true of all meters if the server is unlicensed or in violation. It is also true of a part, such
+/// as a pool, while a licensed meter that can contain it is near or over its limit in the same way.
+pub fn is_covered(source: &Source, now: Moment) -> impl Fn(&Meter) -> bool {
+    let all = source.verdict.violation || is_unlicensed(source, now);
+    let licensed: BTreeSet<&Name> = source.description.licenses.iter().map(|license| &license.meter).collect();
+    // Returns the value of a meter that is near or over its limit, and whether it is over.
+    let pressure = move |meter: &Meter| {
+        let (used, limit) = current(source, meter, now).zip(meter.limit)?;
+        (u128::from(used) * 100 > u128::from(limit) * NEARLY_FULL).then_some((used, used > limit))
+    };
+    // The highest such value among the licensed meters, by unit and by whether the meter is over its limit.
+    let mut wholes: BTreeMap<(&str, bool), u64> = BTreeMap::new();
+    for meter in source.description.meters.iter().filter(|meter| licensed.contains(&meter.name)) {
+        if let Some((used, is_over)) = pressure(meter) {
+            let highest = wholes.entry((meter.unit.as_str(), is_over)).or_default();
+            *highest = used.max(*highest);
+        }
+    }
+    move |meter: &Meter| {
+        let is_within_whole = |(used, is_over): (u64, bool)| {
+            [true, is_over]
+                .into_iter()
+                .any(|over| wholes.get(&(meter.unit.as_str(), over)).is_some_and(|all| *all >= used))
+        };
+        all || !licensed.contains(&meter.name) && pressure(meter).is_some_and(is_within_whole)
+    }
+}
+
+/// Returns the highest value that a daily meter had on its latest day, if it is above the current value.
+#[must_use]
+pub fn fell_from(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
+    let used = current(source, meter, now).filter(|_| meter.daily)?;
+    source.series.get(&meter.name)?.days.last().map(|day| day.used).filter(|peak| *peak > used)
 }
 
 /// Returns a meter's value, unless that is old or was never read.
@@ -34,6 +107,9 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
 
 /// Returns the licenses in use whose expiry lowers a limit. A license that expired long ago is included only if it was
 /// the last to expire.
+///
+/// While a license overlaps with its early renewal, the limit is the sum of both. The end of that overlap does not
+/// count as a reduction, unless it is still ahead and recent usage would not fit afterwards.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
     let mut by_meter: BTreeMap<&str, Vec<&SourceLicense>> = BTreeMap::new();
     for license in &source.description.licenses {
@@ -45,10 +121,22 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
         let Some(timeline) = timelines.get(license.meter.as_str()) else { return false };
         let is_recent = license.expires.plus_ms(EXPIRY_DAYS * DAY_MS) > now;
         let later = license.expires.plus_ms(RENEWAL_MS).max(now);
+        let remaining = timeline.limit_at(later);
+        let is_renewed = || {
+            remaining >= timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts))
+                && (license.expires <= now || remaining >= recent_peak(source, &license.meter).into())
+        };
         license.expires != NEVER
             && (is_recent || license.expires == timeline.last_expiry)
-            && timeline.limit_at(later) < timeline.limit_at(license.expires.minus_ms(1))
+            && remaining < timeline.limit_at(license.expires.minus_ms(1))
+            && !is_renewed()
     })
+}
+
+/// Returns a meter's highest value on the last days with a reading.
+fn recent_peak(source: &Source, meter: &Name) -> u64 {
+    let days = source.series.get(meter).into_iter().flat_map(|series| series.days.iter().rev());
+    days.take(PEAK_DAYS).map(|day| day.used).max().unwrap_or(0)
 }
 
 /// The combined limit of one meter's licenses over time.

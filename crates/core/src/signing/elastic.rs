@@ -21,13 +21,15 @@ use super::keys::{KeyError, PublicKey, SigningKey, key_id};
 use super::{LicenseError, SignError, Signer, json as strict};
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::{Format, License};
-use crate::domain::name::{Name, sha256};
+use crate::domain::name::{Name, hex, sha256};
 use crate::domain::time::Moment;
 
 /// The oldest supported version. Version 1 signs fields that licenses no longer have.
 const OLDEST_VERSION: u32 = 2;
 /// From this version on, the fingerprint identifies the key.
 const FINGERPRINT_VERSION: u32 = 4;
+/// The SHA-256 of the public key in the licenses that Elastic issues.
+const VENDOR_FINGERPRINT: &str = "0a39ff1ea1aec1a1d46aaaac99b2e2a826102ee02b4538cd0eaae5910c866e23";
 /// Length of the random magic, in bytes.
 const MAGIC_BYTES: usize = 13;
 /// Maximum number of licenses in one upload: the product's own files hold one or two.
@@ -164,6 +166,21 @@ impl Envelope {
             expired: false,
         })
     }
+}
+
+/// Returns true if a signature is well-formed, but was made by the product's vendor or its tools. We identify a key by
+/// its hash, or before version 4 by the key itself. The vendor uses the hash of its own key, or an encrypted key.
+pub(super) fn is_vendor_signature(encoded: &str) -> bool {
+    let bytes = STANDARD.decode(encoded).unwrap_or_default();
+    let Some((version, rest)) = bytes.split_first_chunk::<4>() else { return false };
+    let Some((fingerprint, _)) = parts(rest) else { return false };
+    let is_own_layout = if u32::from_be_bytes(*version) < FINGERPRINT_VERSION {
+        // The base64 of an RSA key in DER.
+        fingerprint.starts_with(b"MII")
+    } else {
+        fingerprint.len() <= VENDOR_FINGERPRINT.len() / 2
+    };
+    !is_own_layout || hex(&fingerprint) == VENDOR_FINGERPRINT
 }
 
 /// Returns the fingerprint and the signature in the bytes after the version, or `None` if any bytes are left over.

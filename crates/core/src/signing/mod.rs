@@ -190,7 +190,9 @@ fn named(problem: LicenseError, text: &str) -> LicenseError {
     let of_vendor = || VendorLicense::recognize(text).map(|license| LicenseError::Vendor(license.format));
     match problem {
         LicenseError::Unreadable(_) => unwrap::mistake(text).or_else(of_vendor).unwrap_or(problem),
-        LicenseError::UnknownKey { .. } => of_vendor().unwrap_or(problem),
+        LicenseError::UnknownKey { .. } | LicenseError::BadSignature { .. } | LicenseError::BadClaims { .. } => {
+            of_vendor().unwrap_or(problem)
+        }
         other => other,
     }
 }

@@ -44,7 +44,7 @@ pub(super) const MAX_QUOTES: usize = 200;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
 /// "Never", in seconds since 1970.
-const PERPETUAL: u64 = 2_147_483_647;
+pub(super) const PERPETUAL: u64 = 2_147_483_647;
 /// The kind of a license that is for some sourcetypes only: each such set has a stack of its own.
 const FIXED_SOURCETYPE: &str = "fixed-sourcetype";
 /// Elements of the payload that hold a number.

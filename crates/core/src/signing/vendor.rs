@@ -4,15 +4,15 @@
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};
 
-use super::claims::ClaimsFile;
-use super::splunk::{LISTS, MAX_NODES, MAX_QUOTES, text_value};
-use super::{MAX_DOCUMENT_BYTES, json, redis};
+use super::claims::{ClaimsFile, bad};
+use super::elastic::is_vendor_signature;
+use super::splunk::{LISTS, MAX_NODES, MAX_QUOTES, PERPETUAL, text_value};
+use super::{LicenseError, MAX_DOCUMENT_BYTES, json, redis};
 use crate::domain::license::Format;
+use crate::domain::time::Moment;
 
 /// Our signatures of Splunk licenses have 88 characters, and Splunk's 344.
 const OWN_SIGNATURE_CHARS: usize = 100;
-/// The issuer names in Elastic's own licenses.
-const ELASTIC_ISSUERS: [&str; 4] = ["api", "web form", "elasticsearch", "elastic"];
 /// The fields that `license sign` takes.
 const SPLUNK_CLAIMS: &str = "type group_id stack_id quota max_violations window_period creation_time label expiration_time features sourcetypes guid";
 const ELASTIC_CLAIMS: &str =
@@ -50,19 +50,64 @@ impl VendorLicense {
         Some(VendorLicense { format, fields })
     }
 
-    /// Returns the license's terms as claims, and the names of the fields that have no corresponding claim.
-    #[must_use]
-    pub fn claims(&self) -> (ClaimsFile, Vec<String>) {
+    /// Returns the license's terms as claims, and the names of the fields that have no corresponding claim. A trial
+    /// period starts at `now`.
+    ///
+    /// # Errors
+    /// Fails if the license is limited in time, but its end cannot be determined.
+    pub fn claims(&self, now: Moment) -> Result<(ClaimsFile, Vec<String>), LicenseError> {
         let known = if self.format == Format::Splunk { SPLUNK_CLAIMS } else { ELASTIC_CLAIMS };
-        let given =
-            self.fields.clone().into_iter().filter(|(_, value)| !value.is_null() && *value != -1 && value != "");
+        let mut fields = self.fields.clone();
+        if self.format == Format::Splunk {
+            merge_expiries(&mut fields, now)?;
+        }
+        let given = fields.into_iter().filter(|(_, value)| !value.is_null() && *value != -1 && value != "");
         let (mut taken, others): (Map<_, _>, Map<_, _>) =
             given.partition(|(name, _)| known.split(' ').any(|one| one == name));
         if self.format == Format::Elastic {
             taken.insert("issuer".to_owned(), "quartermaster".into());
         }
-        (ClaimsFile(taken), others.into_iter().map(|(name, _)| name).filter(|name| name != "issuer").collect())
+        Ok((ClaimsFile(taken), others.into_iter().map(|(name, _)| name).filter(|name| name != "issuer").collect()))
     }
+}
+
+/// Replaces the fields that limit a Splunk license in time with `expiration_time`, which is the earliest of them. A
+/// trial ends a fixed time after its first use, and at the latest on a fixed date.
+fn merge_expiries(fields: &mut Map<String, Value>, now: Moment) -> Result<(), LicenseError> {
+    let mut end = PERPETUAL;
+    for (name, from) in
+        [("expiration_time", 0), ("absolute_expiration_time", 0), ("relative_expiration_interval", now.seconds())]
+    {
+        let Some(value) = fields.remove(name).filter(|value| value != "") else { continue };
+        let seconds = value.as_u64().ok_or_else(|| bad(name, "expected a number of seconds"))?;
+        // Zero means that there is no such limit.
+        if seconds > 0 || name == "expiration_time" {
+            let this = from.saturating_add(seconds);
+            end = if end == PERPETUAL { this } else { end.min(this) };
+        }
+    }
+    let is_trial =
+        |name: &str| fields.get(name).and_then(Value::as_str).is_some_and(|text| text.to_lowercase().contains("trial"));
+    if end == PERPETUAL
+        && (is_trial("type") || is_trial("group_id") || fields.keys().any(|name| name.contains("expir")))
+    {
+        return Err(bad(
+            "expiration_time",
+            "the license is limited in time, but its end is unknown; use a claims file",
+        ));
+    }
+    fields.insert("expiration_time".to_owned(), end.into());
+    Ok(())
+}
+
+/// Returns the text of an element, or the values of its attributes and those of its descendants if it has no text.
+fn words(element: Node<'_, '_>) -> String {
+    let text = element.text().unwrap_or_default().trim();
+    if !text.is_empty() {
+        return text.to_owned();
+    }
+    let values = element.descendants().flat_map(|node| node.attributes()).map(|attribute| attribute.value());
+    values.collect::<Vec<_>>().join(" ")
 }
 
 fn splunk(text: &str) -> Option<Map<String, Value>> {
@@ -76,12 +121,15 @@ fn splunk(text: &str) -> Option<Map<String, Value>> {
     if signature.has_attribute("key") || signature.text()?.trim().len() <= OWN_SIGNATURE_CHARS {
         return None;
     }
-    let words = |node: Node<'_, '_>| node.text().unwrap_or_default().trim().to_owned();
     let field = |element: Node<'_, '_>| {
         let name = element.tag_name().name();
         let is_list = LISTS.iter().any(|(list, _)| *list == name) || element.first_element_child().is_some();
         let items = element.children().filter(Node::is_element).map(words);
-        (name.to_owned(), if is_list { items.collect() } else { text_value(name, &words(element)) })
+        let text = words(element);
+        let seconds = text.parse::<u64>().ok().filter(|_| name.ends_with("_time") || name.ends_with("_interval"));
+        let value =
+            if is_list { items.collect() } else { seconds.map_or_else(|| text_value(name, &text), Value::from) };
+        (name.to_owned(), value)
     };
     Some(payload.children().filter(Node::is_element).map(field).collect())
 }
@@ -89,8 +137,7 @@ fn splunk(text: &str) -> Option<Map<String, Value>> {
 fn elastic(text: &str) -> Option<Map<String, Value>> {
     let top = json::parse(text.as_bytes()).ok()?;
     let mut fields = top.get("license").or_else(|| top.get("licenses")?.get(0))?.as_object()?.clone();
-    fields.remove("signature")?;
-    ELASTIC_ISSUERS.contains(&&*fields.get("issuer")?.as_str()?.to_lowercase()).then_some(fields)
+    is_vendor_signature(fields.remove("signature")?.as_str()?).then_some(fields)
 }
 
 /// Our own Redis licenses start with the byte 1, which identifies them even if they are damaged further on.

@@ -78,6 +78,7 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::RefusalsCounted(_) => "RefusalsCounted",
         Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
         Event::Source(SourceEvent::Read { .. }) => "SourceRead",
+        Event::Source(SourceEvent::Assessed { .. }) => "SourceAssessed",
         Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
     }
 }

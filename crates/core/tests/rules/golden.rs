@@ -36,7 +36,7 @@ use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
-use quartermaster_testkit::world::{source_description, source_events, source_reading};
+use quartermaster_testkit::world::{source_description, source_events, source_reading, source_verdict};
 use smallvec::smallvec;
 
 use crate::event_names::{EVENTS, variant_name};
@@ -323,7 +323,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 3] {
+fn batches() -> [(&'static str, Vec<u8>); 4] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -333,9 +333,20 @@ fn batches() -> [(&'static str, Vec<u8>); 3] {
         description: Some(source_description(2)),
         reading: source_reading(7),
     };
+    let assess = SourceCommand::Assess {
+        source: "lm".into(),
+        description: None,
+        reading: source_reading(7),
+        verdict: source_verdict(4),
+    };
     let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
-    [batch(first.into()), batch([conditional.into(), vec![moving]].concat()), batch(sources.into())]
-        .map(|bytes| ("Batch", bytes.to_vec()))
+    [
+        batch(first.into()),
+        batch([conditional.into(), vec![moving]].concat()),
+        batch(sources.into()),
+        batch(vec![Command::Source(assess)]),
+    ]
+    .map(|bytes| ("Batch", bytes.to_vec()))
 }
 
 fn conditional(condition: Condition, command: Command) -> Command {

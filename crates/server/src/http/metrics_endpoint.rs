@@ -13,7 +13,7 @@ use quartermaster_api::auth::Credentials;
 use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_core::projection::excess::exceeded;
@@ -22,7 +22,6 @@ use quartermaster_core::projection::forecast::{Basis, Item, forecast};
 use quartermaster_core::projection::messages::{self, Category};
 use quartermaster_core::projection::pools::{self, PoolView};
 use quartermaster_core::projection::seats::{self, TypeView};
-use quartermaster_core::projection::sources::{current, expiries, is_silent, one_line};
 use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable};
@@ -31,6 +30,7 @@ use quartermaster_types::api::MemberRole;
 use super::ServerState;
 use super::health::Probe;
 use super::seat_releases::SeatReleases;
+use super::source_metrics;
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -84,7 +84,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
         let walked = tokio::task::spawn_blocking(move || {
             let state = view.state;
             licenses(&mut text, &state);
-            sources(&mut text, &state);
+            source_metrics::write(&mut text, &state);
             runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
@@ -122,7 +122,7 @@ fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
     text.gauge(metrics::NODE_INFO, [(vec![status.node.to_string(), name, cluster_id.to_owned()], 1.0)]);
 }
 
-fn yes(yes: bool) -> f64 {
+pub(super) fn yes(yes: bool) -> f64 {
     value(u64::from(yes))
 }
 
@@ -220,27 +220,6 @@ fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
         Some((vec![kind, item.name], value(item.at.seconds())))
     });
     text.gauge(metrics::RUNS_OUT, series.rev().collect::<BTreeMap<_, _>>());
-}
-
-fn sources(text: &mut Exposition, state: &State) {
-    let [mut up, mut read, mut used, mut limits] = [(); 4].map(|()| Vec::new());
-    let mut ends = Vec::new();
-    for (name, source) in &state.sources {
-        up.push((vec![name, &source.kind], yes(source.problem.is_empty() && !is_silent(source, state.now))));
-        read.extend(source.read.map(|at| (vec![name], value(at.seconds()))));
-        for meter in &source.description.meters {
-            let series = |number| (vec![name, &meter.name, &meter.unit], value(number));
-            used.extend(current(source, meter, state.now).map(series));
-            limits.extend(meter.limit.map(series));
-        }
-        ends.extend(expiries(source, state.now).map(|one| (name, one, Name::from(one_line(&one.label)))));
-    }
-    text.gauge(metrics::SOURCE_UP, up);
-    text.gauge(metrics::SOURCE_READ, read);
-    text.gauge(metrics::SOURCE_USED, used);
-    text.gauge(metrics::SOURCE_LIMIT, limits);
-    let ends = ends.iter().map(|(name, one, label)| (vec![*name, &one.id, label], value(one.expires.seconds())));
-    text.gauge(metrics::SOURCE_EXPIRY, ends);
 }
 
 /// Labels tokens by id only, because the metrics port requires no credentials and user names are not public.

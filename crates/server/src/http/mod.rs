@@ -13,6 +13,7 @@ pub mod listener;
 pub mod metrics_endpoint;
 mod response_body;
 mod seat_releases;
+mod source_metrics;
 pub mod tls;
 pub mod waiting;
 mod write_batching;

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, Timestamp, TokenKind};
+use super::{
+    Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, SourceVerdict, Timestamp, TokenKind,
+};
 
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
@@ -110,6 +112,8 @@ events! {
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// An agent read a source, or failed to read it.
     SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
+    /// A source's verdict changed.
+    SourceAssessed { source: String, verdict: SourceVerdict }
     /// A source was removed from the list of monitored sources.
     SourceForgotten { source: String }
 

@@ -22,6 +22,7 @@ mod seat;
 mod seat_proof;
 mod settings;
 mod source;
+mod source_verdict;
 mod time;
 mod usage;
 
@@ -42,6 +43,7 @@ pub use seat_proof::*;
 use serde::{Deserialize, Deserializer, Serialize};
 pub use settings::*;
 pub use source::*;
+pub use source_verdict::*;
 pub use time::*;
 pub use usage::*;
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Timestamp};
+use super::{Date, SourceVerdict, Timestamp};
 
 string_enum! {
     /// The product that a source runs.
@@ -16,15 +16,28 @@ string_enum! {
     }
 }
 
+impl SourceKind {
+    /// Returns true if the vendor sells licenses of this type for several servers together. Other licenses apply to
+    /// each server separately even if their ids are equal, as the ids of Splunk's trial licenses are.
+    #[must_use]
+    pub fn shares_licenses(self, license_type: &str) -> bool {
+        self == SourceKind::Elastic && !matches!(license_type, "basic" | "trial")
+    }
+}
+
 string_enum! {
     /// The monitoring state of a source.
     pub enum SourceState {
-        /// The last read succeeded.
+        /// The last read succeeded, and the server has a valid license and is not in violation.
         Ok = "ok",
         /// The last read failed or was incomplete.
         Failing = "failing",
         /// No agent has reported on the source for ten minutes.
         Silent = "silent",
+        /// The server has no valid license.
+        Unlicensed = "unlicensed",
+        /// The server is in violation of its license.
+        Violation = "violation",
     }
 }
 
@@ -45,12 +58,17 @@ string_enum! {
         Unreadable = "unreadable",
         /// The response exceeded a size limit.
         TooLarge = "too_large",
+        /// The server is a client of another license server, which must be monitored instead.
+        NotManager = "not_manager",
+        /// The server has no valid license. Only used before rules version 8, which stores verdicts.
+        Unlicensed = "unlicensed",
+        /// The server is in violation of its license. Only used before rules version 8.
+        Violation = "violation",
     }
 }
 
-/// The data that an agent has read from a source.
+/// The data that an agent has read from a source. To add a verdict, use [`SourceReading`](super::SourceReading).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SourceReport {
     /// The product that the source runs.
@@ -131,9 +149,12 @@ pub struct Source {
     pub licenses: Vec<SourceLicense>,
     /// The source's meters.
     pub meters: Vec<SourceMeter>,
+    /// The server's own assessment; absent if there is nothing to report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<SourceVerdict>,
 }
 
-/// A license that is installed on one or more sources, with its usage.
+/// A license of one source, or one that several sources share, with its usage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -147,6 +168,9 @@ pub struct WatchedLicense {
     pub used: Option<u64>,
     /// The meter's limit, which other licenses may also contribute to.
     pub limit: Option<u64>,
+    /// True if `used` is an estimate; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
 }
 
 /// The value of a meter on one day. Days on which the meter was not read have no entry.
@@ -160,10 +184,13 @@ pub struct SourceDay {
     pub meter: String,
     /// The unit; empty if the source no longer has the meter.
     pub unit: String,
-    /// The highest value of a gauge, or the last value of a daily meter. Actual usage may have been higher.
+    /// The highest value that was read on that day. Actual usage may have been higher.
     pub used: u64,
     /// The meter's limit on that day.
     pub limit: Option<u64>,
+    /// True if the meter's values are estimates; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
 }
 
 /// Formats an amount in a meter's unit for display.

@@ -246,7 +246,7 @@ pub static ROUTES: &[Route] = &[
         .operation("forgetSource", "Remove a source and its history"),
     async_route("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
         .operation("reportSource", "Submit the licenses and usage read from a source")
-        .request(one::<schema::SourceReport>()),
+        .request(one::<schema::SourceReading>()),
     sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())

@@ -56,7 +56,9 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::EditSlave(_)
         | Command::ForgetSlave { .. }
         | Command::Source(SourceCommand::Forget { .. }) => Needs::Right(Right::EditPools),
-        Command::ReportUsage { .. } | Command::Source(SourceCommand::Report { .. }) => Needs::Right(Right::ReportUsage),
+        Command::ReportUsage { .. } | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. }) => {
+            Needs::Right(Right::ReportUsage)
+        }
         Command::Conditional(conditional) => needs(state, &conditional.command),
         Command::User(command) => needs_of_user(state, command),
         Command::Seat(command) => needs_of_seat(state, command),

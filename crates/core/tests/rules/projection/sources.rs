@@ -9,16 +9,18 @@ use quartermaster_core::projection::sources::expiries;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The definition of [`expiries`], which takes quadratic time.
+/// The definition of [`expiries`] for a source without usage, which takes quadratic time.
 fn lowers_limit(all: &[SourceLicense], license: &SourceLicense, now: Moment) -> bool {
     let alike = || all.iter().filter(|other| other.meter == license.meter);
     let limit_at = |at| -> u128 {
         let valid = alike().filter(|other| other.starts <= at && at < other.expires);
         valid.map(|other| u128::from(other.amount.unwrap_or(u64::MAX))).sum()
     };
+    let remaining = limit_at(license.expires.plus_ms(DAY_MS).max(now));
     license.expires != NEVER
         && (license.expires.plus_ms(EXPIRY_DAYS * DAY_MS) > now || alike().all(|it| it.expires <= license.expires))
-        && limit_at(license.expires.plus_ms(DAY_MS).max(now)) < limit_at(license.expires.minus_ms(1))
+        && remaining < limit_at(license.expires.minus_ms(1))
+        && remaining < limit_at(license.expires.minus_ms(90 * DAY_MS).max(license.starts))
 }
 
 #[test]

@@ -21,6 +21,7 @@ pub(super) mod settings;
 pub(super) mod slave;
 pub(super) mod source;
 mod source_attention;
+mod source_verdict;
 mod token_attention;
 pub(super) mod usage;
 mod usage_stream;

@@ -13,14 +13,16 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::{
     Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
 };
+use quartermaster_core::domain::source_verdict::Verdict;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
-use quartermaster_core::projection::sources::{current, expiries, is_silent, meter_named};
+use quartermaster_core::projection::source_sharing::{Held, copies};
+use quartermaster_core::projection::sources::{current, expiries, meter_named, state_of};
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, done, missing};
-use crate::api::native::schema::{self, SourceKind, SourceProblem, SourceState};
+use super::{Call, Result, bad_body, date, done, missing, source_verdict};
+use crate::api::native::schema::{self, SourceKind, SourceProblem};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 use crate::api::{refusal_messages, truncate};
@@ -29,7 +31,7 @@ use crate::api::{refusal_messages, truncate};
 const DEFAULT_DAYS: u32 = 30;
 
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
-    let (report, body) = call.json::<schema::SourceReport>().await?;
+    let (mut report, body) = call.json::<schema::SourceReading>().await?;
     if report.kind == SourceKind::Other {
         return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
     }
@@ -38,13 +40,20 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         (None, None, Some(_)) => None,
         _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
     };
-    upgraded(call)?;
+    let has_verdicts = upgraded(call)?.rules.has_source_verdicts();
+    if !has_verdicts {
+        report = report.without_verdict();
+    }
     if let Some(refusal) = refuse_other_source(call).await? {
         return Ok(refusal);
     }
     let (source, state) = (Name::from(call.path_param(0)), &call.view().state);
-    let known = state.sources.get(&source).map(|known| &*known.description);
-    let description = description.filter(|new| known != Some(new)).map(Arc::new);
+    let known = state.sources.get(&source);
+    let description = description.filter(|new| known.is_none_or(|known| *known.description != *new)).map(Arc::new);
+    // A failed read says nothing about the server, so it keeps the previous verdict.
+    let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
+    let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
+    let verdict = verdict.map(source_verdict::stored).filter(|new| has_verdicts && *new != *previous);
     let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
     let reading = Reading {
         kind: report.kind.as_str().into(),
@@ -52,7 +61,11 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         values: values.collect(),
         problem: report.problem.map_or("", SourceProblem::as_str).into(),
     };
-    call.submit(Command::Source(SourceCommand::Report { source, description, reading }), &body).await.map(|_| done())
+    let command = match verdict {
+        Some(verdict) => SourceCommand::Assess { source, description, reading, verdict: Arc::new(verdict) },
+        None => SourceCommand::Report { source, description, reading },
+    };
+    call.submit(Command::Source(command), &body).await.map(|_| done())
 }
 
 /// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
@@ -154,14 +167,14 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
             unit: unit.to_owned(),
             used: one.used,
             limit: one.limit,
+            estimated: source.verdict.estimated.contains(name),
         }));
     }
     let total = rows.len();
     Ok(list::top(rows.into_iter(), total))
 }
 
-/// Lists each license once, however many sources have it. Copies that differ are listed separately, so that one source
-/// cannot hide what another reports.
+/// Lists the licenses of all sources. A license that several sources share is listed once.
 pub(in crate::api::native) fn licenses(call: &Call) -> Result {
     let total = watched(&call.view().state).len();
     list::response(call, Some(total), |view, after, limit| {
@@ -170,23 +183,11 @@ pub(in crate::api::native) fn licenses(call: &Call) -> Result {
     })
 }
 
-/// A source by name, and one of its licenses.
-type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
-
-/// The equal copies of each license, by their cursor: the license's id, followed by the first of their sources if
-/// an earlier source has a different copy.
+/// Returns the copies of each license by their cursor, which is the license's id, followed by the first of their sources
+/// if an earlier source has another license with that id.
 fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
-    let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
-    for (name, source) in &state.sources {
-        for own in &source.description.licenses {
-            let SourceLicense { id, label, kind, starts, expires, meter: _, amount, unit } = own;
-            equal.entry((id, expires, starts, amount, unit, kind, label)).or_default().push((name, source, own));
-        }
-    }
-    let mut groups: Vec<_> = equal.into_values().collect();
-    groups.sort_by_key(|copies| copies[0].0);
     let mut all = BTreeMap::new();
-    for copies in groups {
+    for copies in copies(state) {
         let (name, _, SourceLicense { id, .. }) = copies[0];
         // No id has this control character, so the keys are unique.
         let key = if all.contains_key(id.as_str()) { format!("{id}\u{1}{name}") } else { id.to_string() };
@@ -196,13 +197,19 @@ fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
 }
 
 fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
-    let mut one =
-        schema::WatchedLicense { license: license(copies[0].2), sources: Vec::new(), used: Some(0), limit: None };
+    let mut one = schema::WatchedLicense {
+        license: license(copies[0].2),
+        sources: Vec::new(),
+        used: Some(0),
+        limit: None,
+        estimated: false,
+    };
     for (name, source, own) in copies {
         let meter = meter_named(source, &own.meter).filter(|_| (own.starts..own.expires).contains(&now));
         let used = meter.and_then(|meter| current(source, meter, now));
         one.sources.push(name.to_string());
         one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
+        one.estimated |= source.verdict.estimated.contains(&own.meter);
         one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
     }
     one
@@ -216,17 +223,14 @@ fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
     schema::Source {
         name: name.to_owned(),
         kind: source.kind.as_str().into(),
-        state: match problem(&source.problem) {
-            _ if is_silent(source, now) => SourceState::Silent,
-            Some(_) => SourceState::Failing,
-            None => SourceState::Ok,
-        },
+        state: state_of(source, now),
         problem: problem(&source.problem),
         tried_at: source.tried.into(),
         read_at: source.read.map(Into::into),
         next_expiry: expiries(source, now).map(|license| license.expires).min().map(Into::into),
         licenses: source.description.licenses.iter().map(license).collect(),
         meters: source.description.meters.iter().map(with_value).collect(),
+        verdict: (*source.verdict != Verdict::default()).then(|| source_verdict::shown(&source.verdict)),
     }
 }
 
@@ -267,6 +271,9 @@ pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
             problem: (!reading.problem.is_empty()).then(|| reading.problem.to_string()),
             values: reading.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
         },
+        SourceEvent::Assessed { verdict, .. } => {
+            schema::Event::SourceAssessed { source, verdict: source_verdict::shown(&verdict) }
+        }
         SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
     }
 }

@@ -1,0 +1,41 @@
+//! The data that a product's reader collects from a source.
+
+use quartermaster_types::api::{Severity, SourceLicense, SourceMessage, SourceMeter, SourceVerdict};
+
+use super::fetch::is_unavailable;
+use super::fields::tidy;
+use crate::http::Failed;
+
+/// The data read from a source.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    pub(super) licenses: Vec<SourceLicense>,
+    pub(super) meters: Vec<SourceMeter>,
+    pub(super) verdict: SourceVerdict,
+    /// True if a part of the verdict could not be read this time, so that the cluster must keep the previous one.
+    pub(super) is_verdict_partial: bool,
+    /// Why the reading is incomplete.
+    pub(super) partial: Option<Failed>,
+}
+
+impl Found {
+    /// Returns the result of a request that a source can do without. If the server does not offer the route to this
+    /// user, that is only noted. Any other error makes the reading incomplete.
+    pub(super) fn optional<T>(&mut self, what: &str, result: Result<T, Failed>) -> Option<T> {
+        match result {
+            Ok(value) => return Some(value),
+            Err(failed) if is_unavailable(&failed) => self.note(&format!("cannot read {what}: {}", failed.why)),
+            Err(failed) => drop(self.partial.get_or_insert(failed)),
+        }
+        None
+    }
+
+    /// Adds an informational message. It is sent to the cluster, so it must not contain an address.
+    pub(super) fn note(&mut self, text: &str) {
+        self.verdict.messages.push(SourceMessage {
+            severity: Severity::Info,
+            text: tidy(text),
+            needs_attention: false,
+        });
+    }
+}

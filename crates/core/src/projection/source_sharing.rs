@@ -1,0 +1,107 @@
+//! Licenses that several sources share, so that their combined usage counts against one limit.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_types::api::SourceKind;
+
+use super::sources::{current, expiries, is_covered, meter_named};
+use crate::domain::name::Name;
+use crate::domain::source::{Meter, Source, SourceLicense};
+use crate::domain::state::State;
+
+/// A source by name, and one of its licenses.
+pub type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
+
+/// Returns a key that is equal for the copies of a shared license, and differs for all other licenses. Copies with
+/// different terms have different keys, so that one source cannot hide what another reports.
+fn identity<'a>((name, source, license): Held<'a>) -> impl Ord + use<'a> {
+    let SourceLicense { id, label, kind, starts, expires, meter: _, amount, unit } = license;
+    let owner = (!SourceKind::from(source.kind.as_str()).shares_licenses(kind)).then_some(name);
+    (id, owner, expires, starts, amount, unit, kind, label)
+}
+
+/// Returns the licenses of all sources, with the copies of each shared license in one group. The groups, and the copies
+/// in each, are ordered by source.
+#[must_use]
+pub fn copies(state: &State) -> Vec<Vec<Held<'_>>> {
+    let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
+    for (name, source) in &state.sources {
+        for license in &source.description.licenses {
+            let held: Held<'_> = (name, source, license);
+            equal.entry(identity(held)).or_default().push(held);
+        }
+    }
+    let mut groups: Vec<_> = equal.into_values().collect();
+    groups.sort_by_key(|copies| copies[0].0);
+    groups
+}
+
+/// Returns the [`expiries`] of all sources. The flag is true if an earlier item is a copy of the same shared license.
+pub fn all_expiries(state: &State) -> impl Iterator<Item = (&Name, &SourceLicense, bool)> {
+    let mut seen = BTreeSet::new();
+    let all = state.sources.iter().flat_map(move |(name, source)| {
+        expiries(source, state.now).map(move |license| -> Held<'_> { (name, source, license) })
+    });
+    all.map(move |held| (held.0, held.2, !seen.insert(identity(held))))
+}
+
+/// The combined usage of a valid license that several sources share.
+#[derive(Debug)]
+pub struct SharedUsage<'a> {
+    pub license: &'a SourceLicense,
+    /// The sources that use the license, in order. There are at least two.
+    pub sources: Vec<&'a Name>,
+    /// The sum of the current values. If a source has none, this is a lower bound.
+    pub used: u64,
+    pub limit: u64,
+    /// True if one of the values is an estimate.
+    pub estimated: bool,
+}
+
+/// The shared licenses of all sources.
+#[derive(Debug, Default)]
+pub struct Sharing<'a> {
+    pub licenses: Vec<SharedUsage<'a>>,
+    /// The sources and meters that count toward those licenses.
+    meters: BTreeSet<(&'a Name, &'a Name)>,
+}
+
+impl<'a> Sharing<'a> {
+    /// Finds the shared licenses that are valid now and have a limit.
+    #[must_use]
+    pub fn new(state: &'a State) -> Sharing<'a> {
+        let mut sharing = Sharing::default();
+        for copies in copies(state).into_iter().filter(|copies| copies.len() > 1) {
+            let license = copies[0].2;
+            let Some(limit) = license.amount.filter(|_| (license.starts..license.expires).contains(&state.now)) else {
+                continue;
+            };
+            // A meter with another limit has further licenses, so its usage cannot be attributed to this one.
+            let in_use = |(name, source, own): Held<'a>| {
+                let meter = meter_named(source, &own.meter).filter(|meter| meter.limit == Some(limit))?;
+                Some((name, source, meter))
+            };
+            let users: Vec<_> = copies.into_iter().filter_map(in_use).collect();
+            if users.len() < 2 {
+                continue;
+            }
+            let mut usage = SharedUsage { license, sources: Vec::new(), used: 0, limit, estimated: false };
+            for (name, source, meter) in users {
+                usage.sources.push(name);
+                usage.used = usage.used.saturating_add(current(source, meter, state.now).unwrap_or(0));
+                usage.estimated |= source.verdict.estimated.contains(&meter.name);
+                sharing.meters.insert((name, &meter.name));
+            }
+            sharing.licenses.push(usage);
+        }
+        sharing
+    }
+
+    /// Returns a source's meters. The flag is true if a meter needs no alert of its own, because it counts toward a
+    /// shared license or [is covered](is_covered) by another alert about its source.
+    pub fn meters(&self, state: &State, name: &'a Name, source: &'a Source) -> Vec<(&'a Meter, bool)> {
+        let is_covered = is_covered(source, state.now);
+        let meters = source.description.meters.iter();
+        meters.map(|meter| (meter, self.meters.contains(&(name, &meter.name)) || is_covered(meter))).collect()
+    }
+}

@@ -1,0 +1,105 @@
+//! A source's own assessment of its licensing, and the readings that carry it.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Date, Severity, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport};
+
+/// The data that an agent has read from a source. This is a [`SourceReport`] with a verdict.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema), schema(as = SourceReport))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct SourceReading {
+    /// The product that the source runs.
+    pub kind: SourceKind,
+    /// The source's license day; defaults to the cluster's.
+    pub day: Option<Date>,
+    /// All of the source's licenses. If the source could not be read, this field and `meters` are absent, and the
+    /// cluster keeps the previous values.
+    pub licenses: Option<Vec<SourceLicense>>,
+    /// All of the source's meters.
+    pub meters: Option<Vec<SourceMeter>>,
+    /// The reason why the read failed or was incomplete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<SourceProblem>,
+    /// The server's own assessment. If it is absent, a reading with a `problem` keeps the previous verdict, and any
+    /// other reading clears it. Nodes before version 0.4 reject this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<SourceVerdict>,
+}
+
+/// What a source says about its own licensing, beyond its licenses and meters.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[serde(default)]
+pub struct SourceVerdict {
+    /// True if the server has no valid license.
+    pub unlicensed: bool,
+    /// True if the server is in violation of its license.
+    pub violation: bool,
+    /// The license warnings that count toward a violation.
+    pub warnings: Vec<SourceWarnings>,
+    /// Messages from the server, and notes from the agent.
+    pub messages: Vec<SourceMessage>,
+    /// The meters whose values the agent estimates because the server does not report them.
+    pub estimated: Vec<String>,
+}
+
+/// The number of license warnings of one meter.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct SourceWarnings {
+    /// The name of the meter.
+    pub meter: String,
+    /// The number of warnings in the window.
+    pub count: u64,
+    /// The number of warnings that causes a violation; null if it is unknown.
+    pub limit: Option<u64>,
+    /// The length of the rolling window, in days; null if it is unknown.
+    pub window_days: Option<u64>,
+}
+
+/// A message about a source's licensing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct SourceMessage {
+    /// The severity.
+    pub severity: Severity,
+    /// The text.
+    pub text: String,
+    /// True if the message reports a problem that the meters and the rest of the verdict do not show.
+    #[serde(default)]
+    pub needs_attention: bool,
+}
+
+impl SourceReading {
+    /// Adds a verdict to a report.
+    #[must_use]
+    pub fn new(report: SourceReport, verdict: Option<SourceVerdict>) -> SourceReading {
+        let SourceReport { kind, day, licenses, meters, problem } = report;
+        SourceReading { kind, day, licenses, meters, problem, verdict }
+    }
+
+    /// Returns the reading for a cluster that cannot store verdicts. A bad verdict becomes the reading's problem, so
+    /// that the source does not appear healthy, and estimates are dropped, because they would appear to be exact.
+    #[must_use]
+    pub fn without_verdict(mut self) -> SourceReading {
+        let Some(verdict) = self.verdict.take() else { return self };
+        for meter in self.meters.iter_mut().flatten().filter(|meter| verdict.estimated.contains(&meter.name)) {
+            meter.used = None;
+        }
+        let problem = verdict.unlicensed.then_some(SourceProblem::Unlicensed);
+        self.problem = self.problem.or(problem).or(verdict.violation.then_some(SourceProblem::Violation));
+        self
+    }
+}
+
+impl std::fmt::Display for SourceWarnings {
+    /// Writes a text such as `4 of 5 warnings in 30 days`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let limit = self.limit.map(|limit| format!(" of {limit}")).unwrap_or_default();
+        let plural = if self.limit.unwrap_or(self.count) == 1 { "" } else { "s" };
+        let window = self.window_days.map(|days| format!(" in {days} days")).unwrap_or_default();
+        write!(f, "{}{limit} warning{plural}{window}", self.count)
+    }
+}
