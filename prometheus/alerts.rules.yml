@@ -20,10 +20,22 @@ groups:
       # Excludes licenses that are covered by a renewal.
       - record: quartermaster:license_time_left:seconds
         expr: min by (job, cluster, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() unless on (job, cluster, license) (quartermaster_license_covered == 1 and on (job, cluster, instance) quartermaster:nodes:current)
+      # A license that several sources share counts once.
       - record: quartermaster:source_license_time_left:seconds
-        expr: min by (job, cluster, source, license, label) (quartermaster_source_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time()
+        expr: min by (job, cluster, source, license, label) (quartermaster_source_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() unless on (job, cluster, source, license) max by (job, cluster, source, license) (quartermaster_source_license_copy and on (job, cluster, instance) quartermaster:nodes:current)
       - record: quartermaster:source_used:ratio
         expr: max by (job, cluster, source, meter, unit) (quartermaster_source_used and on (job, cluster, instance) quartermaster:nodes:current) / clamp_min(max by (job, cluster, source, meter, unit) (quartermaster_source_limit and on (job, cluster, instance) quartermaster:nodes:current), 1)
+      # Excludes meters whose excess has the same cause as another alert, such as the only pool of a stack.
+      - record: quartermaster:source_used_uncovered:ratio
+        expr: quartermaster:source_used:ratio unless on (job, cluster, source, meter) max by (job, cluster, source, meter) (quartermaster_source_meter_covered and on (job, cluster, instance) quartermaster:nodes:current)
+      - record: quartermaster:source_meter:estimated
+        expr: max by (job, cluster, source, meter) (quartermaster_source_meter_estimated and on (job, cluster, instance) quartermaster:nodes:current)
+      - record: quartermaster:source_shared_used:ratio
+        expr: max by (job, cluster, source, license, label, unit, estimated) (quartermaster_source_shared_used and on (job, cluster, instance) quartermaster:nodes:current) / clamp_min(max by (job, cluster, source, license, label, unit, estimated) (quartermaster_source_shared_limit and on (job, cluster, instance) quartermaster:nodes:current), 1)
+      - record: quartermaster:sources:unlicensed
+        expr: max by (job, cluster, source) (quartermaster_source_unlicensed and on (job, cluster, instance) quartermaster:nodes:current) == 1
+      - record: quartermaster:sources:in_violation
+        expr: max by (job, cluster, source) (quartermaster_source_violation and on (job, cluster, instance) quartermaster:nodes:current) == 1
       - record: quartermaster:http_errors:ratio5m
         expr: sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total{code=~"5.."}[5m])) / (sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total[5m])) > 0)
 
@@ -158,7 +170,7 @@ groups:
           description: Install a renewal on that server.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcelicenseexpired'
       - alert: SourceNearLimit
-        expr: quartermaster:source_used:ratio{unit="bytes"} > 0.9 and quartermaster:source_used:ratio <= 1
+        expr: quartermaster:source_used_uncovered:ratio{unit="bytes"} > 0.9 <= 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -167,7 +179,7 @@ groups:
           description: Reduce usage on that server, or raise its limit.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcenearlimit'
       - alert: SourceOverLimit
-        expr: quartermaster:source_used:ratio > 1
+        expr: quartermaster:source_used_uncovered:ratio > 1 unless on (job, cluster, source, meter) quartermaster:source_meter:estimated
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -175,6 +187,60 @@ groups:
             {{ $labels.source }}: {{ $labels.meter }} is at {{ $value | humanizePercentage }} of its limit
           description: Reduce usage on that server, or raise its limit.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceoverlimit'
+      - alert: SourceSharedLicenseOverLimit
+        expr: quartermaster:source_shared_used:ratio{estimated="false"} > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            The servers that share license {{ $labels.label }} use {{ $value | humanizePercentage }} of its limit
+          description: Reduce usage on those servers, or raise the limit.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcesharedlicenseoverlimit'
+      - alert: SourceEstimateOverLimit
+        expr: (quartermaster:source_used_uncovered:ratio > 1 and on (job, cluster, source, meter) quartermaster:source_meter:estimated) or quartermaster:source_shared_used:ratio{estimated="true"} > 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ if $labels.label }}Shared license {{ $labels.label }}{{ else }}{{ $labels.source }}{{ end }}: the estimated {{ $labels.unit }} are at {{ $value | humanizePercentage }} of the limit
+          description: Compare the estimate with your contract.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceestimateoverlimit'
+      - alert: SourceWarningsNearLimit
+        expr: (max by (job, cluster, source, meter) (quartermaster_source_warnings and on (job, cluster, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, source, meter) (quartermaster_source_warnings_limit and on (job, cluster, instance) quartermaster:nodes:current) - 1 unless on (job, cluster, source) (quartermaster:sources:in_violation or quartermaster:sources:unlicensed)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ $labels.source }}: {{ $labels.meter }} has {{ $value }} warnings; one more will cause a violation
+          description: Keep usage on that server within its quota.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcewarningsnearlimit'
+      - alert: SourceInViolation
+        expr: quartermaster:sources:in_violation unless on (job, cluster, source) quartermaster:sources:unlicensed
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            License server {{ $labels.source }} is in violation of its license
+          description: Search may be disabled. Ask the vendor to reset the warnings.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceinviolation'
+      - alert: SourceUnlicensed
+        expr: quartermaster:sources:unlicensed unless on (job, cluster, source) ((quartermaster_source_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) <= time())
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            License server {{ $labels.source }} has no valid license
+          description: Install a license on that server.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceunlicensed'
+      - alert: SourceNeedsAttention
+        expr: max by (job, cluster, source) (quartermaster_source_messages and on (job, cluster, instance) quartermaster:nodes:current) > 0 unless on (job, cluster, source) (quartermaster:sources:in_violation or quartermaster:sources:unlicensed)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            License server {{ $labels.source }} has a message that needs attention
+          description: Run `quartermaster source show` to read it.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceneedsattention'
       - alert: SourceNotRead
         expr: max by (job, cluster, source) (quartermaster_source_up and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
         for: 15m

@@ -97,6 +97,92 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es }
             exp_annotations: { summary: "No recent data from license server es", description: "Run `quartermaster source check` on the agent's machine.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenotread" }
+  - name: each cause on a source raises one alert
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x80' }
+      - { series: 'quartermaster_source_warnings{job="quartermaster",cluster="c1",instance="n1",source="three",meter="stack e"}', values: '3x80' }
+      - { series: 'quartermaster_source_warnings_limit{job="quartermaster",cluster="c1",instance="n1",source="three",meter="stack e"}', values: '5x80' }
+      - { series: 'quartermaster_source_warnings{job="quartermaster",cluster="c1",instance="n1",source="four",meter="stack e"}', values: '4x80' }
+      - { series: 'quartermaster_source_warnings_limit{job="quartermaster",cluster="c1",instance="n1",source="four",meter="stack e"}', values: '5x80' }
+      - { series: 'quartermaster_source_warnings{job="quartermaster",cluster="c1",instance="n1",source="locked",meter="stack e"}', values: '4x80' }
+      - { series: 'quartermaster_source_warnings_limit{job="quartermaster",cluster="c1",instance="n1",source="locked",meter="stack e"}', values: '5x80' }
+      - { series: 'quartermaster_source_violation{job="quartermaster",cluster="c1",instance="n1",source="locked"}', values: '1x80' }
+      - { series: 'quartermaster_source_messages{job="quartermaster",cluster="c1",instance="n1",source="locked"}', values: '1x80' }
+      - { series: 'quartermaster_source_violation{job="quartermaster",cluster="c1",instance="n1",source="four"}', values: '0x80' }
+      - { series: 'quartermaster_source_messages{job="quartermaster",cluster="c1",instance="n1",source="orphan"}', values: '1x80' }
+      - { series: 'quartermaster_source_messages{job="quartermaster",cluster="c1",instance="n1",source="four"}', values: '0x80' }
+      - { series: 'quartermaster_source_unlicensed{job="quartermaster",cluster="c1",instance="n1",source="bare"}', values: '1x80' }
+      - { series: 'quartermaster_source_violation{job="quartermaster",cluster="c1",instance="n1",source="bare"}', values: '1x80' }
+      - { series: 'quartermaster_source_unlicensed{job="quartermaster",cluster="c1",instance="n1",source="four"}', values: '0x80' }
+      - { series: 'quartermaster_source_unlicensed{job="quartermaster",cluster="c1",instance="n1",source="old1"}', values: '1x80' }
+      - { series: 'quartermaster_source_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",source="old1",license="x",label="Gone"}', values: '60x80' }
+      - { series: 'quartermaster_source_unlicensed{job="quartermaster",cluster="c1",instance="n1",source="old2"}', values: '1x80' }
+      - { series: 'quartermaster_source_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",source="old2",license="x",label="Gone"}', values: '60x80' }
+      - { series: 'quartermaster_source_license_copy{job="quartermaster",cluster="c1",instance="n1",source="old2",license="x"}', values: '1x80' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="full",meter="stack e",unit="bytes"}', values: '130x80' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="full",meter="stack e",unit="bytes"}', values: '100x80' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool a",unit="bytes"}', values: '130x80' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool a",unit="bytes"}', values: '100x80' }
+      - { series: 'quartermaster_source_meter_covered{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool a"}', values: '1x80' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool b",unit="bytes"}', values: '95x80' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool b",unit="bytes"}', values: '100x80' }
+      - { series: 'quartermaster_source_meter_covered{job="quartermaster",cluster="c1",instance="n1",source="full",meter="pool b"}', values: '1x80' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="big",meter="resource units",unit="resource units"}', values: '6x80' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="big",meter="resource units",unit="resource units"}', values: '4x80' }
+      - { series: 'quartermaster_source_meter_estimated{job="quartermaster",cluster="c1",instance="n1",source="big",meter="resource units"}', values: '1x80' }
+      - { series: 'quartermaster_source_shared_used{job="quartermaster",cluster="c1",instance="n1",source="es1",license="both",label="Both",unit="nodes",estimated="false"}', values: '13x80' }
+      - { series: 'quartermaster_source_shared_limit{job="quartermaster",cluster="c1",instance="n1",source="es1",license="both",label="Both",unit="nodes",estimated="false"}', values: '10x80' }
+      - { series: 'quartermaster_source_shared_used{job="quartermaster",cluster="c1",instance="n1",source="es3",license="fits",label="Fits",unit="nodes",estimated="false"}', values: '10x80' }
+      - { series: 'quartermaster_source_shared_limit{job="quartermaster",cluster="c1",instance="n1",source="es3",license="fits",label="Fits",unit="nodes",estimated="false"}', values: '10x80' }
+      - { series: 'quartermaster_source_shared_used{job="quartermaster",cluster="c1",instance="n1",source="es5",license="units",label="Units",unit="resource units",estimated="true"}', values: '12x80' }
+      - { series: 'quartermaster_source_shared_limit{job="quartermaster",cluster="c1",instance="n1",source="es5",license="units",label="Units",unit="resource units",estimated="true"}', values: '10x80' }
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: SourceWarningsNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: four, meter: stack e }
+            exp_annotations: { summary: "four: stack e has 4 warnings; one more will cause a violation", description: "Keep usage on that server within its quota.", runbook_url: "docs/monitoring.md#sourcewarningsnearlimit" }
+      - eval_time: 70m
+        alertname: SourceInViolation
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: locked }
+            exp_annotations: { summary: "License server locked is in violation of its license", description: "Search may be disabled. Ask the vendor to reset the warnings.", runbook_url: "docs/monitoring.md#sourceinviolation" }
+      - eval_time: 70m
+        alertname: SourceNeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: orphan }
+            exp_annotations: { summary: "License server orphan has a message that needs attention", description: "Run `quartermaster source show` to read it.", runbook_url: "docs/monitoring.md#sourceneedsattention" }
+      - eval_time: 70m
+        alertname: SourceUnlicensed
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: bare }
+            exp_annotations: { summary: "License server bare has no valid license", description: "Install a license on that server.", runbook_url: "docs/monitoring.md#sourceunlicensed" }
+      - eval_time: 70m
+        alertname: SourceLicenseExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: old1, license: x, label: Gone }
+            exp_annotations: { summary: "License Gone on old1 has expired", description: "Install a renewal on that server.", runbook_url: "docs/monitoring.md#sourcelicenseexpired" }
+      - eval_time: 70m
+        alertname: SourceNearLimit
+        exp_alerts: []
+      - eval_time: 70m
+        alertname: SourceOverLimit
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: full, meter: stack e, unit: bytes }
+            exp_annotations: { summary: "full: stack e is at 130% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "docs/monitoring.md#sourceoverlimit" }
+      - eval_time: 70m
+        alertname: SourceSharedLicenseOverLimit
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: es1, license: both, label: Both, unit: nodes, estimated: "false" }
+            exp_annotations: { summary: "The servers that share license Both use 130% of its limit", description: "Reduce usage on those servers, or raise the limit.", runbook_url: "docs/monitoring.md#sourcesharedlicenseoverlimit" }
+      - eval_time: 70m
+        alertname: SourceEstimateOverLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: big, meter: resource units, unit: resource units }
+            exp_annotations: { summary: "big: the estimated resource units are at 150% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/monitoring.md#sourceestimateoverlimit" }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es5, license: units, label: Units, unit: resource units, estimated: "true" }
+            exp_annotations: { summary: "Shared license Units: the estimated resource units are at 120% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/monitoring.md#sourceestimateoverlimit" }
   - name: more shards than licensed
     interval: 1m
     input_series:

@@ -25,7 +25,7 @@ impl Found {
         match result {
             Ok(value) => return Some(value),
             Err(failed) if is_unavailable(&failed) => self.note(&format!("cannot read {what}: {}", failed.why)),
-            Err(failed) => drop(self.partial.get_or_insert(failed)),
+            Err(failed) => self.partial = self.partial.take().or(Some(failed)),
         }
         None
     }

@@ -1,6 +1,6 @@
 //! Reads the license and shard usage of a Redis Enterprise cluster. The fields `license` and `key` are never read.
 
-use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
+use quartermaster_types::api::{SourceLicense, Timestamp};
 use reqwest::StatusCode;
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Found, Fail
     let mut found = Found::default();
     found.verdict.unlicensed = response["expired"] == true;
     let used = match kinds.iter().filter_map(|(.., used)| *used).reduce(u64::saturating_add) {
-        None => found.optional("the number of shards", shards(server).await),
+        None => found.optional("the number of shards", shards(server).await).flatten(),
         used => used,
     };
     found.meters.push(meter("shards", "shards", count("shards_limit"), used));
@@ -75,21 +75,16 @@ pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Found, Fail
     Ok(found)
 }
 
-/// Counts the shards of all databases. `shards_count` does not include replicas, but the license does.
-async fn shards(server: Server<'_>) -> Result<u64, Failed> {
+/// Counts the shards of all databases. `shards_count` does not include replicas, but the license does. Returns
+/// `None` if a count is missing, or if the list was too long to be kept whole.
+async fn shards(server: Server<'_>) -> Result<Option<u64>, Failed> {
     // Without `fields`, the response would contain the databases' passwords.
     let path = "v1/bdbs?fields=uid,shards_count,replication";
     let response = server.get(path, "the permission view_all_bdbs_info", DATABASES).await?;
-    let databases = response.as_array().ok_or_else(|| missing("databases"))?;
-    if databases.len() > MAX_PER_SOURCE {
-        return Err(Failed::new(
-            SourceProblem::TooLarge,
-            format!("the source has more than {MAX_PER_SOURCE} databases"),
-        ));
-    }
+    let databases = response.as_array().filter(|all| all.len() <= MAX_PER_SOURCE);
     let add = |sum: u64, database: &Value| {
         let copies = if is_true(&database["replication"]) { 2 } else { 1 };
         Some(sum.saturating_add(number(&database["shards_count"])?.saturating_mul(copies)))
     };
-    databases.iter().try_fold(0, add).ok_or_else(|| missing("shards_count"))
+    Ok(databases.and_then(|all| all.iter().try_fold(0, add)))
 }

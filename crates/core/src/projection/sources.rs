@@ -124,7 +124,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
         let remaining = timeline.limit_at(later);
         let is_renewed = || {
             remaining >= timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts))
-                && (license.expires <= now || remaining >= recent_peak(source, &license.meter).into())
+                && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)))
         };
         license.expires != NEVER
             && (is_recent || license.expires == timeline.last_expiry)

@@ -1,0 +1,1 @@
+"""Tests of sources against mock license servers."""
