@@ -96,7 +96,7 @@ const FIELDS: [Field; 5] = [
     ("Last read", pointer!(Source.read_at), Kind::Time),
 ];
 
-const LICENSES: [Field; 9] = [
+const LICENSES: [Field; 10] = [
     ("ID", pointer!(SourceLicense.id), Kind::Plain),
     ("LABEL", pointer!(SourceLicense.label), Kind::Plain),
     ("KIND", pointer!(SourceLicense.kind), Kind::Plain),
@@ -106,14 +106,16 @@ const LICENSES: [Field; 9] = [
     ("USED", pointer!(WatchedLicense.used), Kind::Plain),
     ("LIMIT", pointer!(WatchedLicense.limit), Kind::Plain),
     ("EXPIRES", pointer!(SourceLicense.expires), Kind::Plain),
+    ("ESTIMATED", pointer!(WatchedLicense.estimated), Kind::Plain),
 ];
 
-const DAYS: [Field; 5] = [
+const DAYS: [Field; 6] = [
     ("DAY", pointer!(SourceDay.day), Kind::Plain),
     ("METER", pointer!(SourceDay.meter), Kind::Plain),
     ("UNIT", pointer!(SourceDay.unit), Kind::Plain),
     ("USED", pointer!(SourceDay.used), Kind::Plain),
     ("LIMIT", pointer!(SourceDay.limit), Kind::Plain),
+    ("ESTIMATED", pointer!(SourceDay.estimated), Kind::Plain),
 ];
 
 impl SourceCommand {

@@ -52,6 +52,7 @@ const WATCHED_COLUMNS: &[&str] = &[
     name!(SourceLicense.unit),
     name!(WatchedLicense.used),
     name!(WatchedLicense.limit),
+    name!(WatchedLicense.estimated),
 ];
 
 /// The lists by their path in the API, and their columns.

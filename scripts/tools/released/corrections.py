@@ -39,6 +39,8 @@ def corrected(one: Question) -> Question:
         for old, new in REWORDED_ERRORS.items():
             text = re.sub(old, new, text)
         one = {**one, "answer": json.loads(text)}
+    if one["path"] == "/api/v1/source-licenses" and one["status"] == 200:
+        return {**one, "answer": unshared(one["answer"])}
     if not re.search("/(messages|forecast)", one["path"]):
         return one
     answer = one["answer"]
@@ -52,6 +54,14 @@ def corrected(one: Question) -> Question:
     elif not kept([answer]):
         return {**one, "status": 404, "answer": {}}
     return {**one, "answer": reworded(answer)}
+
+
+def unshared(page: Any) -> Any:
+    """Lists a Splunk license once for each of its sources, because license managers do not share a quota."""
+    items = []
+    for item in page["items"]:
+        items += [{**item, "sources": [name]} for name in item["sources"]] if item["unit"] == "bytes" else [item]
+    return {**page, "items": items, "total": len(items)}
 
 
 def kept(items: list[Any]) -> list[Any]:

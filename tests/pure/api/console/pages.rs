@@ -179,6 +179,23 @@ async fn an_export_has_all_rows_and_all_columns() {
 }
 
 #[tokio::test]
+async fn a_source_page_shows_the_verdict_as_text() {
+    let desk = Desk::new().await;
+    desk.cluster.upgrade();
+    let report = r#"{"kind": "splunk",
+        "licenses": [{"id": "a", "label": "Logs", "kind": "gold", "meter": "m", "amount": 5, "unit": "nodes"}],
+        "meters": [{"name": "m", "unit": "nodes", "daily": false, "limit": 5, "used": 4}],
+        "verdict": {"violation": true, "warnings": [{"meter": "m", "count": 5, "limit": 5, "window_days": 30}],
+            "messages": [{"severity": "ERROR", "text": "<i>Search is off"}], "estimated": ["m"]}}"#;
+    assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/lm/readings", report).await.0, 204);
+    for (page, more) in [("sources", "m (estimate)"), ("source?name=lm", "Search is off")] {
+        let html = desk.get(&format!("/ui/{page}")).await.text;
+        let parts = ["violation", "5 of 5 warnings in 30 days", more];
+        assert!(parts.iter().all(|part| html.contains(part)) && !html.contains("<i>"), "{html}");
+    }
+}
+
+#[tokio::test]
 async fn a_source_page_shows_licenses_usage_and_history() {
     let desk = Desk::new().await;
     desk.cluster.upgrade();
