@@ -43,7 +43,7 @@ class Servers(BaseHTTPRequestHandler):
         if "_license" in path:
             reads.setdefault(number, []).append(time.monotonic())
         expiry = {"expiry_date_in_millis": EXPIRES_MS} if number == 0 else {}
-        self.respond(json.dumps({"license": terms | expiry, "_nodes": {"total": 3}}))
+        self.respond(json.dumps({"license": terms | expiry, "nodes": {name: {"roles": ["data"]} for name in "abc"}}))
 
     def do_POST(self) -> None:
         slack.append(json.loads(self.rfile.read(int(self.headers["content-length"])))["attachments"][0]["text"])

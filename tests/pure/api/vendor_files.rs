@@ -25,7 +25,7 @@ fn splunk() -> String {
 fn elastic_with(version: u32, fingerprint: &[u8], kind: &str) -> String {
     let mut signature = version.to_be_bytes().to_vec();
     for part in [&[7; 13][..], fingerprint, &[7; 256]] {
-        signature.extend(u32::try_from(part.len()).unwrap().to_be_bytes());
+        signature.extend(u32::try_from(part.len()).expect("a short part").to_be_bytes());
         signature.extend(part);
     }
     let limit = if kind == "enterprise" { "max_resource_units" } else { "max_nodes" };

@@ -8,7 +8,10 @@ use rustls::{AlertDescription as Alert, CertificateError};
 
 use crate::config::endpoint::{Transport, Trust};
 
-pub(super) fn describe(error: &(dyn Error + 'static), transport: &Transport, url: &Url) -> String {
+pub(super) fn describe(error: &reqwest::Error, transport: &Transport, url: &Url) -> String {
+    // In TLS 1.3, a server rejects a client certificate after the handshake, and its alert can get lost.
+    let is_cut_off = url.scheme() == "https" && !error.is_connect();
+    let error: &(dyn Error + 'static) = error;
     // The outer errors only say that a request has failed.
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
     let has_identity = transport.identity.is_some();
@@ -29,6 +32,8 @@ pub(super) fn describe(error: &(dyn Error + 'static), transport: &Transport, url
             format!("{cause}; check that client_cert is valid and that the server trusts its issuer")
         }
         Some(rustls::Error::InvalidMessage(_)) => format!("{cause}; check that the server uses TLS on this port"),
+        None if is_cut_off && has_identity => format!("{cause}; if this persists, check that client_cert is accepted"),
+        None if is_cut_off => format!("{cause}; if the server requires a client certificate, set client_cert"),
         None if url.scheme() == "https" && transport.proxy.is_none() && has_proxy_variable() => {
             format!("{cause}; HTTPS_PROXY does not apply to this server: if it needs a proxy, set proxy")
         }

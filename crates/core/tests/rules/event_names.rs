@@ -7,7 +7,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 68;
+pub(crate) const EVENTS: usize = 69;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -76,9 +76,15 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::DaySettled { .. } => "DaySettled",
         Event::UserBound { .. } => "UserBound",
         Event::RefusalsCounted(_) => "RefusalsCounted",
-        Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
-        Event::Source(SourceEvent::Read { .. }) => "SourceRead",
-        Event::Source(SourceEvent::Assessed { .. }) => "SourceAssessed",
-        Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
+        Event::Source(event) => source_name(event),
+    }
+}
+
+const fn source_name(event: &SourceEvent) -> &'static str {
+    match event {
+        SourceEvent::Described { .. } => "SourceDescribed",
+        SourceEvent::Read { .. } => "SourceRead",
+        SourceEvent::Assessed { .. } => "SourceAssessed",
+        SourceEvent::Forgotten { .. } => "SourceForgotten",
     }
 }
