@@ -9,8 +9,8 @@
 //! The agent also scrapes Prometheus counters of bytes (`counter`), tells log pipelines which pools have used up their
 //! quota (`budget`), and reads other license servers (`source`) to report their licenses and usage.
 //!
-//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `send`, `source`,
-//! `counter`, `meter`, `budget`, `agent`.
+//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `send`, `http`,
+//! `source`, `counter`, `meter`, `budget`, `agent`.
 
 mod agent;
 mod budget;
@@ -19,6 +19,7 @@ mod config;
 mod counter;
 mod error;
 mod files;
+mod http;
 mod meter;
 mod scan;
 mod send;
@@ -31,6 +32,7 @@ mod tests;
 pub use agent::Agent;
 pub use budget::record::GateState;
 pub use config::counter::{CounterConfig, CounterSettings};
+pub use config::endpoint::OneOrMany;
 pub use config::gate::{GateConfig, GateFormat, GateSettings};
 pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};

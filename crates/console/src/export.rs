@@ -53,6 +53,7 @@ const WATCHED_COLUMNS: &[&str] = &[
     name!(SourceLicense.unit),
     name!(WatchedLicense.used),
     name!(WatchedLicense.limit),
+    name!(WatchedLicense.estimated),
 ];
 
 /// The lists by their path in the API, and their columns.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use reqwest::Url;
 use serde::Deserialize;
 
+use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
 use super::{MAX_LABEL_BYTES, MAX_NAME_CHARS, is_name};
 use crate::error::AgentError;
 use crate::spool::state::Label;
@@ -34,8 +35,14 @@ pub struct CounterSettings {
     pub sourcetype: Option<String>,
     /// CA certificates to trust instead of the system's.
     pub ca: Option<PathBuf>,
+    /// The SHA-256 of the CA certificate to trust, which the server must send along with its own.
+    pub ca_sha256: Option<String>,
     /// The SHA-256 of the server's certificate, to pin it instead of verifying a CA and a name.
-    pub certificate_sha256: Option<String>,
+    pub certificate_sha256: Option<OneOrMany>,
+    /// File with a client certificate.
+    pub client_cert: Option<PathBuf>,
+    /// File with the client certificate's key, if it is not in the same file.
+    pub client_key: Option<PathBuf>,
     /// The HTTP proxy through which the server is reached.
     pub proxy: Option<String>,
     /// The user to log in as.
@@ -109,6 +116,28 @@ impl CounterConfig {
         self.url == other.url
             && self.settings.metric == other.settings.metric
             && !self.settings.matching.iter().any(differs)
+    }
+
+    /// Returns the validated connection settings. They omit the URL's query, which only counters can have.
+    pub(crate) fn endpoint(&self) -> Result<EndpointConfig, String> {
+        let given = self.settings.clone();
+        if given.user.is_some() != given.password_file.is_some() || given.user.is_some() && given.token_file.is_some() {
+            return Err("set either user and password_file, or token_file".to_owned());
+        }
+        let settings = EndpointSettings {
+            url: vec![self.shown_url().to_owned()],
+            ca: given.ca,
+            ca_sha256: given.ca_sha256,
+            certificate_sha256: given.certificate_sha256,
+            client_cert: given.client_cert,
+            client_key: given.client_key,
+            proxy: given.proxy,
+            user: given.user,
+            password_file: given.password_file,
+            token_file: given.token_file,
+            api_key_file: None,
+        };
+        settings.decide()
     }
 
     /// Returns true if the counter's series are reported as one slave per team.

@@ -1,6 +1,7 @@
 //! The agent's configuration: a TOML file, overridden by flags.
 
 pub(crate) mod counter;
+pub(crate) mod endpoint;
 pub(crate) mod gate;
 pub(crate) mod glob;
 mod paths;

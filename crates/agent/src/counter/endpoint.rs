@@ -1,20 +1,17 @@
-//! Fetches a counter's metrics over HTTP. This is the only place where counters use the connection code of sources.
+//! Fetches a counter's metrics over HTTP.
 
 use std::time::Duration;
 
 use chrono::DateTime;
-use quartermaster_client::Proxy;
-use quartermaster_types::api::SourceKind;
-use reqwest::header::{ACCEPT, DATE};
-use reqwest::{RequestBuilder, StatusCode};
+use reqwest::StatusCode;
+use reqwest::header::DATE;
+use tokio::time::timeout;
 
 use super::scrape::Scrape;
 use crate::clock::{now_ms, uptime_ms};
 use crate::config::counter::CounterConfig;
-use crate::config::source::{Scheme, SourceSettings};
+use crate::http::{self, Clients};
 use crate::send::login::Login;
-use crate::source::fetch::cause;
-use crate::source::tls;
 use crate::spool::disk::Disk;
 
 /// Timeout of a scrape. It leaves a stopping agent time to send its last reports.
@@ -26,35 +23,18 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     config: CounterConfig,
-    http: reqwest::Client,
-    credential: Option<(Scheme, std::path::PathBuf)>,
+    http: http::Endpoint,
     login: Login,
 }
 
 impl Endpoint {
     pub(crate) fn new(config: CounterConfig, disk: &Disk) -> Result<Endpoint, String> {
-        let given = config.settings.clone();
-        let source = SourceSettings {
-            name: given.metric,
-            kind: SourceKind::Other,
-            url: given.url,
-            ca: given.ca,
-            certificate_sha256: given.certificate_sha256,
-            proxy: given.proxy,
-            user: given.user,
-            password_file: given.password_file,
-            token_file: given.token_file,
-            api_key_file: None,
-            zone: None,
-        };
-        let proxy = source.proxy.as_deref().filter(|url| !url.is_empty()).map(Proxy::new).transpose();
-        let http = tls::client(&source.trust(&config.url)?, proxy.map_err(|error| error.to_string())?.as_ref())?;
-        let credential = source.credential().map_err(|_cause| "set either user and password_file, or token_file")?;
+        let endpoint = config.endpoint()?;
         // Changed settings allow a new login attempt.
-        let key = tls::hash(format!("{} {credential:?}", config.key).as_bytes());
-        let files = credential.iter().map(|(_, file)| file.clone()).collect();
+        let key = http::hash(format!("{} {:?}", config.key, endpoint.credential).as_bytes());
+        let files = endpoint.credential.iter().map(|(_, file)| file.clone()).collect();
         let login = Login::of_source(disk.clone(), files, config.shown_url(), &key[..16]);
-        Ok(Endpoint { config, http, credential, login })
+        Ok(Endpoint { config, http: Clients::default().endpoint(endpoint)?, login })
     }
 
     /// Scrapes the counter, unless its login is in backoff.
@@ -63,41 +43,26 @@ impl Endpoint {
             return Err("the login was rejected; modify or touch the credential file to retry immediately".to_owned());
         }
         self.login.will_read();
-        let mut response = self.request()?.send().await.map_err(|error| cause(&error))?;
-        match response.status() {
-            StatusCode::OK => self.login.accept(),
-            status => {
-                if status == StatusCode::UNAUTHORIZED && self.login.has_files() {
-                    self.login.refuse(None, now_ms());
-                }
-                return Err(format!("HTTP status {status}"));
-            }
-        }
-        let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
-        let scraped_ms = date.map_or_else(|| now_ms().cast_signed(), |date| date.timestamp_millis());
-        let uptime_ms = uptime_ms();
-        let mut body = Vec::new();
-        let truncated = |error| format!("the response is truncated: {}", cause(&error));
-        while let Some(chunk) = response.chunk().await.map_err(truncated)? {
-            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(format!("the response exceeds {MAX_RESPONSE_BYTES} bytes"));
-            }
-            body.extend_from_slice(&chunk);
-        }
+        let fetched = timeout(TIMEOUT, Box::pin(self.fetch())).await;
+        let (body, scraped_ms, uptime_ms) = fetched.map_err(|_cause| format!("timed out after {TIMEOUT:?}"))??;
         let settings = self.config.settings.clone();
         let parse = move || Scrape::parse(&String::from_utf8_lossy(&body), &settings, scraped_ms, uptime_ms);
         tokio::task::spawn_blocking(parse).await.map_err(|error| error.to_string())?
     }
 
-    /// The credential is read each time, so that it can be replaced while the agent runs.
-    fn request(&self) -> Result<RequestBuilder, String> {
-        let request =
-            self.http.get(self.config.url.clone()).header(ACCEPT, "text/plain;version=0.0.4").timeout(TIMEOUT);
-        let Some((scheme, file)) = &self.credential else { return Ok(request) };
-        let secret = quartermaster_types::text::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
-        Ok(match scheme {
-            Scheme::Basic { user } => request.basic_auth(user, secret.lines().next()),
-            _ => request.bearer_auth(secret.trim()),
-        })
+    /// Returns the response's body, with the server's time and this machine's uptime when it arrived.
+    async fn fetch(&mut self) -> Result<(Vec<u8>, i64, Option<i64>), String> {
+        let response = self.http.open(&self.config.url, "text/plain;version=0.0.4").await.map_err(|failed| {
+            if failed.status == Some(StatusCode::UNAUTHORIZED) && self.login.has_files() {
+                self.login.refuse(None, now_ms());
+            }
+            if failed.status.is_some() { format!("HTTP status {}", failed.why) } else { failed.why }
+        })?;
+        self.login.accept();
+        let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
+        let scraped_ms = date.map_or_else(|| now_ms().cast_signed(), |date| date.timestamp_millis());
+        let uptime_ms = uptime_ms();
+        let body = http::body(response, MAX_RESPONSE_BYTES).await.map_err(|failed| failed.why)?;
+        Ok((body, scraped_ms, uptime_ms))
     }
 }

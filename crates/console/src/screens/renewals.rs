@@ -61,11 +61,9 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
         rows.extend(license.losses.iter().map(|loss| head().chain(loss_cells(loss)).collect()));
     }
     let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal"], rows);
-    Section::new("Expiring licenses").block(table.or("No license expires in this time.")).blocks(period_form::truncation(
-        licenses.len(),
-        MAX_ROWS,
-        "licenses",
-    ))
+    Section::new("Expiring licenses")
+        .block(table.or("No license expires in this time."))
+        .blocks(period_form::truncation(licenses.len(), MAX_ROWS, "licenses"))
 }
 
 fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {

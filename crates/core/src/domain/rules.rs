@@ -132,6 +132,10 @@ predicates! {
         has_slave_patterns,
         /// A user group can own a pool.
         has_pool_owners,
+        /// A source's own verdict on its licensing is stored.
+        has_source_verdicts,
+        /// A source's daily counter keeps its highest value of each day instead of its last.
+        keeps_source_counter_peaks,
         /// API tokens can be restricted from creating credentials.
         has_restricted_tokens,
         /// The last use of each token is recorded.

@@ -77,8 +77,15 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::DaySettled { .. } => "DaySettled",
         Event::UserBound { .. } => "UserBound",
         Event::RefusalsCounted(_) => "RefusalsCounted",
-        Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
-        Event::Source(SourceEvent::Read { .. }) => "SourceRead",
-        Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
+        Event::Source(event) => source_name(event),
+    }
+}
+
+const fn source_name(event: &SourceEvent) -> &'static str {
+    match event {
+        SourceEvent::Described { .. } => "SourceDescribed",
+        SourceEvent::Read { .. } => "SourceRead",
+        SourceEvent::Assessed { .. } => "SourceAssessed",
+        SourceEvent::Forgotten { .. } => "SourceForgotten",
     }
 }

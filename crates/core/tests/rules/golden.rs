@@ -36,7 +36,7 @@ use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
-use quartermaster_testkit::world::{source_description, source_events, source_reading};
+use quartermaster_testkit::world::{source_description, source_events, source_reading, source_verdict};
 use smallvec::smallvec;
 
 use crate::event_names::{EVENTS, variant_name};
@@ -334,6 +334,12 @@ fn batches() -> [(&'static str, Vec<u8>); 4] {
         description: Some(source_description(2)),
         reading: source_reading(7),
     };
+    let assess = SourceCommand::Assess {
+        source: "lm".into(),
+        description: None,
+        reading: source_reading(7),
+        verdict: source_verdict(4),
+    };
     let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
     let (pool, stack, description) = ("web".into(), "enterprise".into(), "d".into());
     let create = CreatePool { pool, stack, quota: Quota::Max, members: Members::default(), description };
@@ -345,6 +351,7 @@ fn batches() -> [(&'static str, Vec<u8>); 4] {
         batch([conditional.into(), vec![moving]].concat()),
         batch(sources.into()),
         batch(owned.into()),
+        batch(vec![Command::Source(assess)]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

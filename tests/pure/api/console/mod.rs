@@ -2,8 +2,8 @@
 //! browser or several nodes are in `scripts/tools/console/console_check.py`.
 
 mod forms;
-mod owners;
 mod overview;
+mod owners;
 mod pages;
 mod statements;
 

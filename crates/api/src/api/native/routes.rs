@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, openapi, pool, renewal, seat,
-    seat_proof, session, settings, slave, source, statement, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, openapi, pool, renewal,
+    seat, seat_proof, session, settings, slave, source, statement, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -250,7 +250,7 @@ pub static ROUTES: &[Route] = &[
         .operation("forgetSource", "Remove a source and its history"),
     async_route("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
         .operation("reportSource", "Submit the licenses and usage read from a source")
-        .request(one::<schema::SourceReport>()),
+        .request(one::<schema::SourceReading>()),
     sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())

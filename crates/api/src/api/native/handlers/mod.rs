@@ -26,6 +26,7 @@ mod sheet;
 pub(super) mod slave;
 pub(super) mod source;
 mod source_attention;
+mod source_verdict;
 pub(super) mod statement;
 mod token_attention;
 pub(super) mod usage;
