@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -137,6 +136,7 @@ class Sample:
         self.folder: Path = self.builder.folder
         self.renewal = self.folder / "renewal.lic"
         self.holders: list[Any] = []
+        self.held: list[tuple[int, int]] = []
         self.sources = Sources(self.fleet.midnight(0))
 
     def up(self, progress: Callable[[str], None]) -> dict[str, Any]:
@@ -163,15 +163,21 @@ class Sample:
         days = [self.fleet.midnight(back) + 24 * HOUR - HOUR / 6 for back in range(DAYS, 0, -1)]
         # The console compares today with the same time of day one week earlier.
         week_earlier = [now - timedelta(days=7) + ahead * HOUR for ahead in range(8)]
-        moments = sorted([day for day in days if day < hours[0]] + week_earlier + hours)
-        for moment, later in pairwise([*moments, now]):
+        moments = [day for day in days if day < hours[0]] + week_earlier + hours
+        # In the last hours, every seat is taken by a session that is still open when the demo starts.
+        last_hours = hours[-SEATS:]
+        shifts = [day - early * HOUR for day in days if day.weekday() < 5 for early in (15, 7)]
+        shifts = [shift for shift in shifts + days if shift < last_hours[0]]
+        for moment in sorted({*moments, *shifts}):
             self.go_to(moment)
-            self.api.post("usage", {"reports": [self.fleet.report(slave, moment) for slave in self.fleet.slaves]})
-            self.sources.report(self.api, moment)
-            if moment in hours[-SEATS:]:
-                self.take(hours[-SEATS:].index(moment))
-            if later.date() != moment.date():
-                self.use_seats(1 if moment.weekday() >= 5 else self.fleet.chance.randint(2, SEATS))
+            if moment in moments:
+                self.api.post("usage", {"reports": [self.fleet.report(slave, moment) for slave in self.fleet.slaves]})
+                self.sources.report(self.api, moment)
+            if moment in shifts:
+                self.use_seats(moment)
+            if moment in last_hours:
+                self.return_seats()
+                self.take(last_hours.index(moment))
         local.stop_all([node])
         self.builder.env, node["env"] = {}, {}
         local.wait_ready(node, local.start(node))
@@ -237,15 +243,29 @@ class Sample:
             token = self.api.post("tokens", {"user": name, "label": f"workstation-{number}"})["token"]
             self.holders.append(local.Api(self.builder.nodes[0]["api"], None, token))
         self.api.call("PUT", "user-groups/lab", {"members": ["engineer-1", "engineer-2"]})
+        self.api.call("PUT", "user-groups/design", {"members": ["engineer-2", "engineer-3", "engineer-4", "engineer-5"]})
 
-    def take(self, number: int, queue: bool = False) -> int:
+    def take(self, number: int, queue: bool = False, kind: str = SEAT_TYPE) -> int:
         self.holders[number].close()
         client = f"workstation-{number + 1} job {4100 + number} ({'mesh' if number % 3 == 2 else 'solve'})"
-        wish = {"type": SEAT_TYPE, "workers": 2 + number % 3, "queue": queue, "client": client}
+        wish = {"type": kind, "workers": 2 + number % 3, "queue": queue, "client": client}
         return int(self.holders[number].post("sessions", wish)["seat"])
 
-    def use_seats(self, count: int) -> None:
-        for number, seat in [(number, self.take(number)) for number in range(count)]:
+    def use_seats(self, moment: datetime) -> None:
+        """Starts a shift. The solver is in demand by day and sometimes runs overnight; review seats are mostly idle."""
+        self.return_seats()
+        chance = random.Random(moment.toordinal() * 24 + moment.hour)
+        is_morning = moment.hour < 12
+        wanted = {SEAT_TYPE: chance.randint(2, SEATS + 1), "review": chance.randint(1, 4)}
+        for kind, count in wanted.items() if is_morning else [(SEAT_TYPE, chance.randint(0, 1))]:
+            for number in chance.sample(range(SEATS + 2), count):
+                with contextlib.suppress(local.Refused):
+                    self.held.append((number, self.take(number, kind=kind)))
+
+    def return_seats(self) -> None:
+        while self.held:
+            number, seat = self.held.pop()
+            self.holders[number].close()
             self.holders[number].call("DELETE", f"sessions/{seat}")
 
     def take_seats(self) -> None:
