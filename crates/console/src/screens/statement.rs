@@ -59,7 +59,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 async fn scopes(visit: &Visit) -> Result<Control> {
     let types: api::Page<SeatType> = visit.api.get(Url::api("seats").with("limit", MAX_CHOICES)).await?;
     let choice = |kind, label, name: &str| Choice::new(&format!("{kind}:{name}"), &format!("{label} {name}"), "");
-    let mut choices = vec![Choice::new("", "Everything (cost by volume)", "")];
+    let mut choices = vec![Choice::new("", "Everything", "")];
     choices.extend(pools::stacks(visit).await?.iter().map(|stack| choice("stack", "Stack", &stack.id)));
     choices.extend(types.items.iter().map(|seats| choice("type", "Seats of", &seats.product)));
     Ok(Control::Select(choices))

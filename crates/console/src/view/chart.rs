@@ -11,7 +11,8 @@ use super::{Cell, Table, grouped};
 const LABELS: usize = 5;
 /// Maximum number of steps on the vertical axis.
 const MAX_STEPS: u64 = 4;
-/// A limit above this multiple of the highest bar is not drawn, because it would flatten the bars.
+/// A quota above this multiple of the highest bar is not drawn, because it would flatten the bars. Licensed seats are
+/// always drawn, so that unused seats do not look like missing data.
 const FAR: u64 = 4;
 /// The fraction of its slot that a bar fills.
 const FILL: f64 = 0.72;
@@ -82,7 +83,7 @@ impl Chart {
     pub(crate) fn new(title: &'static str, unit: Unit, series: &[&str], bars: &[Bar]) -> Chart {
         let (limit, base) = unit.limit_and_base();
         let highest = bars.iter().map(|bar| bar.parts.iter().copied().fold(0, u64::saturating_add)).max().unwrap_or(0);
-        let near = |bar: &Bar| bar.limit.filter(|limit| limit / FAR <= highest);
+        let near = |bar: &Bar| bar.limit.filter(|limit| matches!(unit, Unit::Seats) || limit / FAR <= highest);
         let highest = bars.iter().filter_map(near).fold(highest.max(1), u64::max);
         let step = round_step(highest, base);
         let steps = highest.div_ceil(step);

@@ -64,7 +64,10 @@ impl Run {
         [STACKS[0], SEATS].into_iter().for_each(|stack| buy(&mut run.pair, &mut run.dice, stack, BEGIN));
         run.pair.set_lease(run.dice.pick(&[HOUR / 4, 6 * HOUR, DAY, 2 * DAY]));
         for _ in 0..3 {
-            let starts = BEGIN + run.dice.below(20) * DAY - 10 * DAY;
+            // The source's licenses either start together, or each one renews the previous one.
+            let first = BEGIN + run.dice.below(20) * DAY - 10 * DAY;
+            let previous = run.books.source_licenses.last();
+            let starts = previous.map_or(first, |it| if seed.is_multiple_of(2) { it.0 } else { it.1 });
             run.books.source_licenses.push((starts, starts + (1 + run.dice.below(40)) * DAY, 1 + run.dice.below(8)));
         }
         run.read_source().await;

@@ -9,7 +9,6 @@ use quartermaster_core::projection::statement::{Period, SeatDays};
 use super::{Call, Result, date};
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema::{Date, PeriodCoverage, PeriodPreset};
-use crate::api::truncate;
 
 pub(super) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
     BadRequest::BadQuery { name, what: what.into() }.into()
@@ -19,10 +18,8 @@ pub(super) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
 pub(super) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
     let today = call.view().state.calendar.today;
     match (call.head.param("period"), date(call, "from")?, date(call, "to")?) {
-        (word, None, None) => of_preset(word.map_or(default, PeriodPreset::from), today).ok_or_else(|| {
-            let word = truncate(word.unwrap_or_default());
-            bad("period", format!("expected one of {}, not {word:?}", PeriodPreset::WORDS.join(", ")))
-        }),
+        (word, None, None) => of_preset(word.map_or(default, PeriodPreset::from), today)
+            .ok_or_else(|| bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
         (Some(_), ..) => Err(bad("period", "cannot be combined with `from` or `to`")),
         (None, None, Some(_)) => Err(bad("from", "is required if `to` is given")),
         (None, Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
