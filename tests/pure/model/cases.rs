@@ -218,7 +218,9 @@ async fn a_deleted_pool_keeps_its_name_as_long_as_its_days() {
         pair.pass(NOON + 35 * DAY, false, None).await;
         pair.compare().await;
         pair.pass(NOON + 37 * DAY, false, None).await;
-        assert_eq!(pair.cluster.in_memory.view().state.pools.histories.len(), 1);
+        // Since rules version 8, the day is archived for statements, so the name is still needed.
+        let state = pair.cluster.in_memory.view().state;
+        assert_eq!(state.pools.histories.len(), if state.rules == NEWEST_RULES { 2 } else { 1 });
     };
     mended(&[(100, 0, LATER)], history).await;
 }

@@ -33,7 +33,11 @@ fn pass_days(world: &mut World, days: u32) {
 #[test]
 fn archives_keep_400_days_even_if_the_clock_jumps_ahead() {
     let mut world = world();
-    pass_days(&mut world, 500);
+    world.run(world.admin(), Command::DeletePool { pool: "auto_generated_pool_enterprise".into() });
+    pass_days(&mut world, 400);
+    assert_eq!(world.ledger.state.pools.histories.len(), 1, "a deleted pool keeps its name while its days are kept");
+    pass_days(&mut world, 100);
+    assert!(world.ledger.state.pools.histories.is_empty());
     let today = world.ledger.state.calendar.today;
     let first =
         |world: &World| [world.ledger.state.accounting.seats.first(), world.ledger.state.accounting.volume.first()];
