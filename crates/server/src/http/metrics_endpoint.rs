@@ -13,6 +13,7 @@ use quartermaster_api::auth::Credentials;
 use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
