@@ -7,7 +7,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 69;
+pub(crate) const EVENTS: usize = 70;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
