@@ -88,7 +88,7 @@ pub struct UserChanges {
     /// True to disable the account, false to enable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// Restricts the user to reporting usage for this slave, or for those that match a pattern. Null removes the restriction.
+    /// Restricts the user to reporting usage for this slave or slave pattern. Null removes the restriction.
     #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(value_type = Option<String>))]
     pub slave: Option<Option<String>>,
