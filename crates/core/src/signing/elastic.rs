@@ -174,13 +174,10 @@ pub(super) fn is_vendor_signature(encoded: &str) -> bool {
     let bytes = STANDARD.decode(encoded).unwrap_or_default();
     let Some((version, rest)) = bytes.split_first_chunk::<4>() else { return false };
     let Some((fingerprint, _)) = parts(rest) else { return false };
-    let is_own_layout = if u32::from_be_bytes(*version) < FINGERPRINT_VERSION {
-        // The base64 of an RSA key in DER.
-        fingerprint.starts_with(b"MII")
-    } else {
-        fingerprint.len() <= VENDOR_FINGERPRINT.len() / 2
-    };
-    !is_own_layout || hex(&fingerprint) == VENDOR_FINGERPRINT
+    // The base64 of an RSA key in DER starts with these letters.
+    let is_own_key = u32::from_be_bytes(*version) < FINGERPRINT_VERSION && fingerprint.starts_with(b"MII");
+    let is_longer_than_hash = fingerprint.len() > VENDOR_FINGERPRINT.len() / 2;
+    (is_longer_than_hash && !is_own_key) || hex(&fingerprint) == VENDOR_FINGERPRINT
 }
 
 /// Returns the fingerprint and the signature in the bytes after the version, or `None` if any bytes are left over.
