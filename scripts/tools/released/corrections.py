@@ -39,6 +39,10 @@ def corrected(one: Question) -> Question:
         for old, new in REWORDED_ERRORS.items():
             text = re.sub(old, new, text)
         one = {**one, "answer": json.loads(text)}
+    if one["path"] in ("/api/v1/sources", "/api/v1/sources/splunk-1"):
+        # The license "This year" was renewed early, so its expiry lowered no limit.
+        old, new = '"next_expiry": "2026-03-18T22:59:59.000Z"', '"next_expiry": "2026-03-20T11:00:00.000Z"'
+        return {**one, "answer": json.loads(json.dumps(one["answer"]).replace(old, new))}
     if one["path"] == "/api/v1/source-licenses" and one["status"] == 200:
         return {**one, "answer": unshared(one["answer"])}
     if not re.search("/(messages|forecast)", one["path"]):
