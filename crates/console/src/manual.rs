@@ -66,6 +66,7 @@ pub(crate) fn page_about(screen: &str) -> &'static str {
         "usage" => "reporting.md",
         "seats" => "seats.md",
         "sources" => "sources.md",
+        "statement" | "renewals" => "statements.md",
         "journal" => "journal.md",
         "cluster" => "operations.md",
         "people" => "security.md#roles-and-rights",
