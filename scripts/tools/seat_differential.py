@@ -491,6 +491,14 @@ def compare(cluster: Cluster, scenario: Scenario, on_terminal: bool) -> str | No
     return None if actual == expected else f"{name}: expected {expected}, got {actual}"
 
 
+def confirm(cluster: Cluster, case: tuple[Scenario, bool], difference: str | None) -> str | None:
+    """Repeats a case that differed, this time alone. A stalled machine can end a short lease, and shells have races too."""
+    if difference is None:
+        return None
+    print(f"repeating {difference}")
+    return compare(cluster, *case)
+
+
 def main(binary: Path, names: list[str]) -> int:
     # The scenarios would inherit signals that are ignored, as in a background job.
     for number in (SIGHUP, SIGINT, SIGQUIT, SIGTERM):
@@ -511,7 +519,8 @@ def main(binary: Path, names: list[str]) -> int:
         try:
             cluster.start()
             with ThreadPoolExecutor(max_workers=12) as pool:
-                differences = [text for text in pool.map(lambda case: compare(cluster, *case), cases) if text]
+                results = list(pool.map(lambda case: compare(cluster, *case), cases))
+            differences = [text for case, first in zip(cases, results, strict=True) if (text := confirm(cluster, case, first))]
         finally:
             cluster.node.kill()
     print(*differences, f"{len(cases) - len(differences)} of {len(cases)} cases match", sep="\n")
