@@ -14,7 +14,7 @@ from nodes import Answer, Daemon, Problem, run
 
 from released import exits, questions, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import corrected
+from released.corrections import correct_metrics, corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
 
@@ -103,6 +103,7 @@ def surfaces(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None
     for about in new["commands"].values():
         # a flag that all commands take is one of each command
         about["Options"] = {**common, **about.get("Options", {})}
+    correct_metrics(old["metrics"])
     for part in ("commands", "settings", "metrics"):
         for name, about in old[part].items():
             verdict.judge(f"{part}: {name}", surface.lost({name: about}, new[part]))

@@ -60,6 +60,13 @@ def corrected(one: Question) -> Question:
     return {**one, "answer": reworded(answer)}
 
 
+def correct_metrics(metrics: dict[str, Any]) -> None:
+    """Removes the expiry of "This year", which was renewed early and must not raise an alert."""
+    labels = metrics.get("quartermaster_source_license_expiry_timestamp_seconds", {}).get("labels", {})
+    if "This year" in labels.get("label", []):
+        labels["label"].remove("This year")
+
+
 def unshared(page: Any) -> Any:
     """Lists a Splunk license once for each of its sources, because license managers do not share a quota."""
     items = []
