@@ -63,6 +63,10 @@ fn malformed_bodies_get_a_4xx_api_error_on_every_write() {
             if body.len() > 1 << 20 && path != "/api/v1/usage" && path != "/api/v1/licenses" {
                 continue;
             }
+            // This route's body is optional.
+            if body.is_empty() && path == "/api/v1/headroom" {
+                continue;
+            }
             let what = format!("{method} {path} with {what}");
             match cluster.ask(0, &method, &path, &body) {
                 Ok(answer) => expect_4xx(&answer, &what),

@@ -27,8 +27,9 @@ fn round_trip(name: &str, is_page: bool, value: &Value) -> Option<Result<Value, 
         };
     }
     by_name!(Attention BorrowAnswer Checksums Cluster Digest ErrorResponse Forecast Group Headroom Identity JournalChain JournalPage JournalRecord
-        Key KnownRight License LoginAnswer Message Pool Rights Role Seat SeatAnswer SeatDay SeatProof SeatType Settings SignedPosition
-        Slave Source SourceDay Stack Ticket Token TokenAnswer UsageChanges UsageHistory UsageHours UsageTop User UserGroup WatchedLicense)
+        Key KnownRight License LoginAnswer Message Pool Renewals Rights Role Seat SeatAnswer SeatDay SeatProof SeatType Settings
+        SignedPosition Slave Source SourceDay Stack Statement Ticket Token TokenAnswer UsageChanges UsageHistory UsageHours UsageTop
+        UsageTotals User UserGroup WatchedLicense)
 }
 
 /// Whether `again` has all that `original` has. It may have more: the fields that a release did not know.

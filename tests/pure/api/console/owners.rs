@@ -22,7 +22,8 @@ async fn an_owner_sees_their_pool_and_every_link_works() {
         page.is(200, text);
         assert!(!page.text.contains("web-1") && !page.text.contains("`view`"), "{}", page.text);
         for link in between(&page.text, "href=\"/ui/", "\"").filter(|link| !link.starts_with("manual")) {
-            desk.get(&format!("/ui/{}", unescape(link))).await.is(200, "");
+            let link = unescape(link);
+            desk.get(&format!("/ui/{}", link.split('#').next().unwrap_or_default())).await.is(200, "");
         }
     }
     assert!(desk.get("/ui/pool?name=shop").await.text.to_lowercase().contains("over quota"));
