@@ -133,7 +133,7 @@ fn configuration(dice: Vec<u64>) -> Value {
     for (at, pool) in pools.iter().enumerate() {
         let size = if at + 1 == pools.len() { left } else { 1 + roll(left / 2) };
         left -= if at == max { 0 } else { size };
-        let slaves: Vec<_> = ["*", "s1", "s2", "s3", "s4"]
+        let slaves: Vec<_> = ["*", "s1", "s2", "s3", "t*"]
             .iter()
             .zip(places)
             .filter(|(_, place)| *place == at)
@@ -142,6 +142,7 @@ fn configuration(dice: Vec<u64>) -> Value {
         let quota = if at == max { "MAX".to_owned() } else { format!("{size} GB") };
         all["pools"][pool] =
             json!({"stack": "enterprise", "quota": quota, "slaves": slaves, "description": format!("d{}", roll(2))});
+        all["pools"][pool]["owner"] = json!(groups.get(roll(3)).map_or("", String::as_str));
     }
     all["settings"] = json!({"retention_days": 10 + roll(2), "backup_keep": 1 + roll(2)});
     all
