@@ -433,6 +433,8 @@ def scenarios() -> Iterator[Scenario]:
 
     yield Scenario("running: signals to the command", "exec $RUN probe", send_signals("command", (SIGTERM, SIGINT, SIGWINCH)))
     yield Scenario("running: signals to the group", "exec $RUN probe", send_signals("group", (SIGTERM, SIGQUIT, SIGALRM)))
+    # Each signal follows a forwarded one at once, so some kill the witness just before the supervisor reaps its children.
+    yield Scenario("running: many signals to the group", "exec $RUN probe", send_signals("group", (SIGTERM,) * 20))
     yield Scenario("running: TERM to every process", "exec $RUN probe", send_signals("all", (SIGTERM, SIGTERM)))
     yield Scenario("running: keyboard", "exec $RUN probe", send_signals("keyboard", (SIGINT, SIGQUIT, SIGINT)), terminal)
     yield Scenario("running: handler for an ignored signal", "trap '' INT; exec $RUN probe", send_signals("command", (SIGINT,)))
@@ -491,14 +493,6 @@ def compare(cluster: Cluster, scenario: Scenario, on_terminal: bool) -> str | No
     return None if actual == expected else f"{name}: expected {expected}, got {actual}"
 
 
-def confirm(cluster: Cluster, case: tuple[Scenario, bool], difference: str | None) -> str | None:
-    """Repeats a case that differed, this time alone. A stalled machine can end a short lease, and shells have races too."""
-    if difference is None:
-        return None
-    print(f"repeating {difference}")
-    return compare(cluster, *case)
-
-
 def main(binary: Path, names: list[str]) -> int:
     # The scenarios would inherit signals that are ignored, as in a background job.
     for number in (SIGHUP, SIGINT, SIGQUIT, SIGTERM):
@@ -519,8 +513,7 @@ def main(binary: Path, names: list[str]) -> int:
         try:
             cluster.start()
             with ThreadPoolExecutor(max_workers=12) as pool:
-                results = list(pool.map(lambda case: compare(cluster, *case), cases))
-            differences = [text for case, first in zip(cases, results, strict=True) if (text := confirm(cluster, case, first))]
+                differences = [text for text in pool.map(lambda case: compare(cluster, *case), cases) if text]
         finally:
             cluster.node.kill()
     print(*differences, f"{len(cases) - len(differences)} of {len(cases)} cases match", sep="\n")

@@ -74,7 +74,8 @@ impl Job {
     pub(super) async fn wait(&mut self, mut control: watch::Receiver<Control>, linger: Duration, notice: Duration) {
         let mut stopping_since = None;
         loop {
-            self.exit = self.exit.or(processes::reap(self.program).map(|outcome| (outcome, Instant::now())));
+            let outcome = processes::reap(self.program, |pid, signal| self.relay.child_exited(pid, signal));
+            self.exit = self.exit.or(outcome.map(|outcome| (outcome, Instant::now())));
             let Control { stop_by, replacing } = *control.borrow_and_update();
             let must_stop = stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper);
             let must_poll = must_stop || self.exit.is_some() || replacing > 0;

@@ -90,8 +90,11 @@ pub(super) fn descendants(except: &BTreeSet<i32>) -> BTreeMap<i32, Process> {
 }
 
 /// Reaps all children that have exited. Returns the outcome of `child` if it is one of them.
-pub(super) fn reap(child: Pid) -> Option<Outcome> {
+///
+/// An exit status can only be collected once, so `observe` gets each child with the signal that killed it, if any.
+pub(super) fn reap(child: Pid, mut observe: impl FnMut(Pid, Option<i32>)) -> Option<Outcome> {
     let exited = std::iter::from_fn(|| process::wait(WaitOptions::NOHANG).ok().flatten());
+    let exited = exited.inspect(|(pid, status)| observe(*pid, status.terminating_signal()));
     let (_, status) = exited.filter(|(pid, _)| *pid == child).last()?;
     match status.terminating_signal() {
         Some(signal) => Some(Outcome::from_signal(signal)),

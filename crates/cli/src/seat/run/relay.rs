@@ -106,15 +106,24 @@ impl Relay {
         Some(Received { signal, reached_group })
     }
 
-    /// Records the signal that has killed the witness, if any, and starts a new one.
-    fn check_witness(&mut self) {
-        let Some(mut dead) = self.witness.take_if(|witness| !witness.is_alive()) else { return };
-        let status = dead.child.wait();
-        // A witness that exits by itself would do so again.
-        if status.as_ref().is_ok_and(|status| status.code().is_some()) {
-            return;
+    /// Must be called for every child that is reaped elsewhere, because it may be the witness.
+    pub(super) fn child_exited(&mut self, pid: Pid, signal: Option<i32>) {
+        if self.witness.take_if(|witness| Pid::from_child(&witness.child) == pid).is_some() {
+            self.replace_witness(signal);
         }
-        self.witnessed.extend(status.ok().and_then(|status| status.signal()).map(|signal| (signal, Instant::now())));
+    }
+
+    fn check_witness(&mut self) {
+        if let Some(mut dead) = self.witness.take_if(|witness| !witness.is_alive()) {
+            self.replace_witness(dead.child.wait().ok().and_then(|status| status.signal()));
+        }
+    }
+
+    /// Records the signal that has killed the witness, and starts a new one.
+    fn replace_witness(&mut self, signal: Option<i32>) {
+        // A witness that exits by itself would do so again.
+        let Some(signal) = signal else { return };
+        self.witnessed.insert(signal, Instant::now());
         // A group without an id can be inherited, but not joined.
         self.witness = self.group.and_then(|group| Witness::start(Some(group)).ok());
     }

@@ -46,7 +46,7 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     let mut got_sigint = false;
     while let Some(info) = signals.forever().next() {
         got_sigint |= info.si_signo == SIGINT;
-        if let Some(outcome) = processes::reap(supervisor) {
+        if let Some(outcome) = processes::reap(supervisor, |_, _| {}) {
             processes::kill_descendants(&inherited);
             got_sigint |= signals.pending().any(|info| info.si_signo == SIGINT);
             // A SIGINT that only the program received is reported like any other signal.
