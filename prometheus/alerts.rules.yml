@@ -141,6 +141,15 @@ groups:
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} checkouts of {{ $labels.product }} seats were denied ({{ $labels.reason }}) in the last 15 minutes"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatcheckoutsdenied'
+      # Without a majority, no agent can report, so all readings would appear stale.
+      - alert: SeatReadingStale
+        expr: min by (job, cluster, namespace, service, product, source, feature) (quartermaster_seats_reading_stale and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No {{ $labels.product }} seats are granted, because {{ $labels.feature }} on {{ $labels.source }} has no recent reading"
+          description: Check the agent, and run `quartermaster source check` on its machine.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatreadingstale'
       # Without a majority, no slave can report, so all of them would appear silent.
       - alert: SlavesSilent
         expr: max by (job, cluster) (quartermaster_slaves{state="silent"} and on (job, cluster, instance) quartermaster_raft_has_leader == 1) > 0

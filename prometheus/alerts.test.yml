@@ -950,6 +950,24 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
             exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+  # The reading of sim is stale from minute 10. That of cad only appears stale on n2, which lags. At minute 20,
+  # the cluster loses its leader.
+  - name: bound seat types
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x19 0x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x19 0x20' }
+      - { series: 'quartermaster_seats_reading_stale{job="quartermaster",cluster="c1",instance="n1",product="sim",source="eda",feature="simulator"}', values: '0x9 1x30' }
+      - { series: 'quartermaster_seats_reading_stale{job="quartermaster",cluster="c1",instance="n1",product="cad",source="eda",feature="modeler"}', values: '0x40' }
+      - { series: 'quartermaster_seats_reading_stale{job="quartermaster",cluster="c1",instance="n2",product="cad",source="eda",feature="modeler"}', values: '1x40' }
+    alert_rule_test:
+      - { eval_time: 13m, alertname: SeatReadingStale, exp_alerts: [] }
+      - eval_time: 17m
+        alertname: SeatReadingStale
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim, source: eda, feature: simulator }
+            exp_annotations: { summary: "No sim seats are granted, because simulator on eda has no recent reading", description: "Check the agent, and run `quartermaster source check` on its machine.", runbook_url: docs/monitoring.md#seatreadingstale }
+      - { eval_time: 30m, alertname: SeatReadingStale, exp_alerts: [] }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
   - name: certificates
     interval: 1m

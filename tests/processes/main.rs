@@ -43,6 +43,7 @@ mod proofs;
 mod proxy;
 mod recovery;
 mod released;
+mod seat_bindings;
 mod seat_differential;
 mod seat_run;
 mod seats;

@@ -10,7 +10,7 @@
 //! quota (`budget`), and reads other license servers (`source`) to report their licenses and usage.
 //!
 //! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `send`, `http`,
-//! `source`, `counter`, `meter`, `budget`, `agent`.
+//! `program`, `source`, `counter`, `meter`, `budget`, `agent`.
 
 mod agent;
 mod budget;
@@ -21,6 +21,7 @@ mod error;
 mod files;
 mod http;
 mod meter;
+mod program;
 mod scan;
 mod send;
 mod source;
@@ -38,5 +39,6 @@ pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
 pub use counter::{CounterStatus, exposition};
 pub use error::AgentError;
+pub use source::status::{flexnet, output as status_output, rlm};
 pub use source::{Checked, check_sources};
 pub use status::{AgentStatus, GateStatus, PoolStatus, status};

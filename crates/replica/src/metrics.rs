@@ -156,6 +156,10 @@ names! {
     SEATS_KEPT = "quartermaster_seats_kept";
     SEATS_BORROWED = "quartermaster_seats_borrowed";
     SEATS_WAITING = "quartermaster_seats_waiting";
+    SEATS_OUTSIDE = "quartermaster_seats_outside";
+    SEATS_UNMATCHED = "quartermaster_seats_unmatched";
+    SEATS_READING_AGE = "quartermaster_seats_reading_age_seconds";
+    SEATS_READING_STALE = "quartermaster_seats_reading_stale";
     WORKERS_LIMIT = "quartermaster_workers_limit";
     WORKERS_IN_USE = "quartermaster_workers_in_use";
     SEAT_CHECKOUTS = "quartermaster_seat_checkouts_total";
@@ -309,6 +313,14 @@ pub const ALL: &[Metric] = &[
     scraped(SEATS_KEPT, "Number of free seats that are set aside for a specific client.", &["product"]),
     scraped(SEATS_BORROWED, "Number of seats that are borrowed for offline use.", &["product"]),
     scraped(SEATS_WAITING, "Number of clients queued for a seat.", &["product"]),
+    scraped(SEATS_OUTSIDE, "Number of a bound type's seats that are in use outside the queue.", &["product"]),
+    scraped(SEATS_UNMATCHED, "Number of a bound type's held seats that its server does not list.", &["product"]),
+    scraped(SEATS_READING_AGE, "Age of a bound type's last good reading; absent if there was none.", &["product"]),
+    scraped(
+        SEATS_READING_STALE,
+        "Whether a bound type grants no seats because it has no recent reading.",
+        &["product", "source", "feature"],
+    ),
     scraped(WORKERS_LIMIT, "Number of licensed workers.", &["product"]),
     scraped(WORKERS_IN_USE, "Number of workers in use.", &["product"]),
     recorded(SEAT_CHECKOUTS, Counter, "Seat checkouts handled by this node, by result.")

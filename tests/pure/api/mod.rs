@@ -28,6 +28,7 @@ mod replay;
 mod resent;
 mod routes;
 mod search;
+mod seat_bindings;
 mod secrets;
 mod signed;
 mod source_verdicts;

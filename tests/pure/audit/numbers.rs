@@ -10,12 +10,15 @@ use quartermaster::domain::cluster::time::SetTime;
 use quartermaster::domain::command::Command;
 use quartermaster::domain::ledger::Ledger;
 use quartermaster::domain::license::License;
+use quartermaster::domain::seat::SeatCommand;
+use quartermaster::domain::seat::binding::{Binding, Holders};
+use quartermaster::domain::source::{Description, Meter, Reading, SourceCommand};
 use quartermaster::domain::state::NEWEST_RULES;
 use quartermaster::domain::time::{Day, Moment};
 use quartermaster::domain::usage::day;
 use quartermaster_testkit::history::seats::history;
 use quartermaster_testkit::history::{Step, Who, run, step};
-use quartermaster_testkit::world::{DAY_MS, START, World, license, stamp, system};
+use quartermaster_testkit::world::{DAY_MS, START, World, license, seats, source_reading, stamp, system};
 
 use super::{Audited as _, Keys, dispute, files};
 use crate::model::true_up::rows;
@@ -26,6 +29,33 @@ fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
     let report = world.true_up(scope, &keys).expect("a report");
     verify(&report, &keys.ca).expect("it verifies");
     files(&report)
+}
+
+#[test]
+fn bound_seats_are_neither_owned_nor_overused() {
+    let mut world = World::licensed(100);
+    world.upgrade();
+    let binding = Binding { source: "eda".into(), feature: "simulator".into(), spare: 0 };
+    world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding }));
+    world.must(Command::InstallLicense(Box::new(seats("own", "licensed-type", 1, 0))));
+    world.hires("ci");
+    for _ in 0..2 {
+        world.days_pass(1);
+        let meter = Meter { name: "simulator".into(), unit: "seats".into(), daily: false, limit: Some(20) };
+        world.must(Command::Source(SourceCommand::Count {
+            source: "eda".into(),
+            description: Some(Description { licenses: vec![], meters: vec![meter] }.into()),
+            reading: Reading { values: vec![("simulator".into(), 0)], ..source_reading(0) },
+            verdict: None,
+            holders: Box::new(Holders { interval_ms: 30_000, hosts: vec![] }),
+        }));
+        world.takes("ci", None);
+        assert_eq!(world.ledger.state.seats.tally("review").held, 1);
+    }
+    world.must(Command::Seat(SeatCommand::Unbind { seat_type: "review".into() }));
+    world.days_pass(2);
+    let seats = &verified(&world, world.everything())["seats.csv"];
+    assert!(seats.contains("licensed-type") && !seats.contains("review"), "{seats}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ pub(crate) mod glob;
 mod paths;
 pub(crate) mod pattern;
 pub(crate) mod source;
+pub(crate) mod status_program;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

@@ -8,6 +8,7 @@ use quartermaster_types::api::SourceKind;
 use serde::Deserialize;
 
 use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
+use super::status_program::ProgramConfig;
 use super::{MAX_NAME_CHARS, is_name};
 use crate::error::AgentError;
 
@@ -23,7 +24,19 @@ pub struct SourceSettings {
     /// The product that the source runs.
     pub kind: SourceKind,
     /// The URL of its management API, or the URLs of several of its nodes.
-    pub url: OneOrMany,
+    pub url: Option<OneOrMany>,
+    /// The absolute path of the status program, for the kinds `flexnet`, `rlm` and `command`.
+    pub program: Option<PathBuf>,
+    /// The license server that `lmstat` or `rlmstat` queries.
+    pub server: Option<String>,
+    /// The arguments of the program, for the kind `command`.
+    pub args: Option<Vec<String>>,
+    /// The names or patterns of the features to report; defaults to all of them.
+    pub features: Option<Vec<String>>,
+    /// The time between two runs of the program, in milliseconds.
+    pub interval_ms: Option<u64>,
+    /// The program's time limit, in milliseconds.
+    pub timeout_ms: Option<u64>,
     /// CA certificates to trust instead of the system's.
     pub ca: Option<PathBuf>,
     /// The SHA-256 of the CA certificate to trust, which the source must send along with its own.
@@ -53,8 +66,15 @@ pub struct SourceSettings {
 pub struct SourceConfig {
     pub(crate) name: String,
     pub(crate) kind: SourceKind,
-    pub(crate) endpoint: EndpointConfig,
+    pub(crate) access: Access,
     pub(crate) zone: Option<TimeZone>,
+}
+
+/// The way in which a source is read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Access {
+    Http(Box<EndpointConfig>),
+    Program(ProgramConfig),
 }
 
 pub(crate) fn decide(all: Vec<SourceSettings>) -> Result<Vec<SourceConfig>, AgentError> {
@@ -67,6 +87,10 @@ pub(crate) fn decide(all: Vec<SourceSettings>) -> Result<Vec<SourceConfig>, Agen
         decided.map_err(|why| AgentError::config(format!("source {}: {why}", one.name)))
     };
     all.into_iter().map(decide).collect()
+}
+
+fn first_set(keys: &[(&'static str, bool)]) -> Option<&'static str> {
+    keys.iter().find(|(_, is_set)| *is_set).map(|(key, _)| *key)
 }
 
 impl SourceSettings {
@@ -84,13 +108,49 @@ impl SourceSettings {
                 "api_key_file only works with Elasticsearch: set user and password_file, or token_file".to_owned()
             );
         }
-        let endpoint = self.clone().endpoint().decide()?;
-        Ok(SourceConfig { name: self.name.clone(), kind: self.kind, endpoint, zone: self.zone()? })
+        let runs_program = matches!(self.kind, SourceKind::Flexnet | SourceKind::Rlm | SourceKind::Command);
+        if let Some(key) = if runs_program { self.http_key() } else { self.program_key() } {
+            return Err(format!("{key} does not apply to kind {}", self.kind));
+        }
+        let access = match self.url {
+            _ if runs_program => Access::Program(ProgramConfig::decide(self)?),
+            Some(_) => Access::Http(Box::new(self.clone().endpoint().decide()?)),
+            None => return Err("url is required".to_owned()),
+        };
+        Ok(SourceConfig { name: self.name.clone(), kind: self.kind, access, zone: self.zone()? })
+    }
+
+    /// Returns the first key that is set and only applies to an HTTP API.
+    fn http_key(&self) -> Option<&'static str> {
+        first_set(&[
+            ("url", self.url.is_some()),
+            ("ca", self.ca.is_some()),
+            ("ca_sha256", self.ca_sha256.is_some()),
+            ("certificate_sha256", self.certificate_sha256.is_some()),
+            ("client_cert", self.client_cert.is_some()),
+            ("client_key", self.client_key.is_some()),
+            ("proxy", self.proxy.is_some()),
+            ("user", self.user.is_some()),
+            ("password_file", self.password_file.is_some()),
+            ("token_file", self.token_file.is_some()),
+        ])
+    }
+
+    /// Returns the first key that is set and only applies to a status program.
+    fn program_key(&self) -> Option<&'static str> {
+        first_set(&[
+            ("program", self.program.is_some()),
+            ("server", self.server.is_some()),
+            ("args", self.args.is_some()),
+            ("features", self.features.is_some()),
+            ("interval_ms", self.interval_ms.is_some()),
+            ("timeout_ms", self.timeout_ms.is_some()),
+        ])
     }
 
     fn endpoint(self) -> EndpointSettings {
         EndpointSettings {
-            url: self.url.as_slice().to_vec(),
+            url: self.url.map(|url| url.as_slice().to_vec()).unwrap_or_default(),
             ca: self.ca,
             ca_sha256: self.ca_sha256,
             certificate_sha256: self.certificate_sha256,

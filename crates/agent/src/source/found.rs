@@ -1,6 +1,6 @@
 //! The data that a product's reader collects from a source.
 
-use quartermaster_types::api::{Severity, SourceLicense, SourceMessage, SourceMeter, SourceVerdict};
+use quartermaster_types::api::{Severity, SourceHolders, SourceLicense, SourceMessage, SourceMeter, SourceVerdict};
 
 use super::fetch::is_unavailable;
 use super::fields::tidy;
@@ -14,6 +14,8 @@ pub(super) struct Found {
     pub(super) verdict: SourceVerdict,
     /// True if a part of the verdict could not be read this time, so that the cluster must keep the previous one.
     pub(super) is_verdict_partial: bool,
+    /// The hosts that hold seats, if the source was read with a status program.
+    pub(super) holders: Option<SourceHolders>,
     /// Why the reading is incomplete.
     pub(super) partial: Option<Failed>,
 }

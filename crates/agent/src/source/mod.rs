@@ -1,5 +1,5 @@
-//! Reads other license servers through their documented APIs, using only GET requests, and builds a vendor-neutral
-//! report for each server.
+//! Reads other license servers through their documented APIs, using only GET requests, or with their status programs.
+//! It builds a vendor-neutral report for each server.
 //!
 //! Only known fields are copied. Response bodies are never logged, because some contain the license text.
 
@@ -10,6 +10,7 @@ mod found;
 mod redis;
 mod shape;
 mod splunk;
+pub(crate) mod status;
 pub(crate) mod watch;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use quartermaster_core::domain::source_verdict::MAX_VERDICT_ITEMS;
 use quartermaster_types::api::{
     Date, SourceKind, SourceLicense, SourceProblem, SourceReading, SourceReport, SourceState,
@@ -27,7 +29,9 @@ use tokio::time::{Instant, timeout};
 
 use self::fetch::Server;
 use self::found::Found;
-use crate::config::source::{SourceConfig, SourceSettings, decide};
+use self::status::StatusProgram;
+use crate::config::endpoint::EndpointConfig;
+use crate::config::source::{Access, SourceConfig, SourceSettings, decide};
 use crate::error::AgentError;
 use crate::http::{Clients, Endpoint, Failed, origin};
 
@@ -66,10 +70,23 @@ impl Checked {
     }
 }
 
-/// A source and the client that reads it.
+/// A source and the means to read it.
 #[derive(Debug)]
 pub(crate) struct Reader {
     config: SourceConfig,
+    method: Method,
+}
+
+#[derive(Debug)]
+enum Method {
+    Http(Box<Api>),
+    Program(Box<StatusProgram>),
+}
+
+/// The HTTP API of a source.
+#[derive(Debug)]
+struct Api {
+    config: EndpointConfig,
     endpoint: Endpoint,
     /// The index of the URL to try first.
     preferred: AtomicUsize,
@@ -79,23 +96,43 @@ impl Reader {
     pub(crate) fn all(sources: Vec<SourceConfig>) -> Result<Vec<Reader>, AgentError> {
         let mut clients = Clients::default();
         let reader = |config: SourceConfig| {
-            let endpoint = clients.endpoint(config.endpoint.clone());
-            let endpoint = endpoint.map_err(|why| AgentError::config(format!("source {}: {why}", config.name)))?;
-            Ok(Reader { config, endpoint, preferred: AtomicUsize::new(0) })
+            let method = match config.access.clone() {
+                Access::Program(program) => Method::Program(Box::new(StatusProgram::new(config.kind, program))),
+                Access::Http(http) => {
+                    let invalid = |why| AgentError::config(format!("source {}: {why}", config.name));
+                    let endpoint = clients.endpoint(EndpointConfig::clone(&http)).map_err(invalid)?;
+                    Method::Http(Box::new(Api { config: *http, endpoint, preferred: AtomicUsize::new(0) }))
+                }
+            };
+            Ok(Reader { config, method })
         };
         sources.into_iter().map(reader).collect()
     }
 
-    /// Tries the source's URLs in turn, starting with the one that worked last.
     async fn read(&self) -> Checked {
-        let urls = &self.config.endpoint.urls;
+        let program = match &self.method {
+            Method::Http(api) => return self.read_api(api).await,
+            Method::Program(program) => program,
+        };
+        let zone = self.config.zone.clone().unwrap_or(TimeZone::UTC);
+        let read = Box::pin(program.read(&zone)).await;
+        match read.and_then(|found| within_limits(found).map_err(|failed| failed.hint("set features to report fewer")))
+        {
+            Ok(found) => self.found(found, Timestamp::now()),
+            Err(failed) => self.failed(failed),
+        }
+    }
+
+    /// Tries the source's URLs in turn, starting with the one that worked last.
+    async fn read_api(&self, api: &Api) -> Checked {
+        let urls = &api.config.urls;
         let deadline = Instant::now() + TIMEOUT;
-        let first = self.preferred.load(Ordering::Relaxed);
+        let first = api.preferred.load(Ordering::Relaxed);
         let mut failures = Vec::new();
         for tried in 0..urls.len() {
             let at = (first + tried) % urls.len();
             // If the time runs out, the next reading continues here.
-            self.preferred.store(at, Ordering::Relaxed);
+            api.preferred.store(at, Ordering::Relaxed);
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 break;
@@ -103,7 +140,8 @@ impl Reader {
             let limit = if tried + 1 < urls.len() { left.min(URL_TIMEOUT) } else { left };
             let began = Timestamp::now();
             let late = || Failed::new(SourceProblem::Timeout, format!("timed out after {:.0} s", limit.as_secs_f64()));
-            let failed = match timeout(limit, self.read_at(&urls[at])).await.unwrap_or_else(|_elapsed| Err(late())) {
+            let failed = match timeout(limit, self.read_at(api, &urls[at])).await.unwrap_or_else(|_elapsed| Err(late()))
+            {
                 Ok(found) => return self.found(found, began),
                 Err(failed) if urls.len() == 1 => failed,
                 Err(failed) => Failed { why: format!("{}: {}", origin(&urls[at]), failed.why), ..failed },
@@ -120,22 +158,18 @@ impl Reader {
         self.failed(Failed::new(problem.unwrap_or(SourceProblem::NotManager), whys.join("; ")))
     }
 
-    async fn read_at(&self, url: &Url) -> Result<Found, Failed> {
-        let server = Server { endpoint: &self.endpoint, url };
+    async fn read_at(&self, api: &Api, url: &Url) -> Result<Found, Failed> {
+        let server = Server { endpoint: &api.endpoint, url };
         let found = match self.config.kind {
             SourceKind::Splunk => Box::pin(splunk::read(server, self.config.zone.as_ref())).await,
             SourceKind::Elastic => Box::pin(elastic::read(server)).await,
             _ => Box::pin(redis::read(server, &self.config.name)).await,
         }?;
-        if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE {
-            let why = format!("the source has more than {MAX_PER_SOURCE} licenses or meters");
-            return Err(Failed::new(SourceProblem::TooLarge, why));
-        }
-        Ok(found)
+        within_limits(found)
     }
 
     fn found(&self, found: Found, at: Timestamp) -> Checked {
-        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, partial } = found;
+        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, holders, partial } = found;
         let date = |at: Timestamp| self.config.zone.as_ref().map(|zone| zone.to_datetime(at).date());
         if date(at - MIDNIGHT) != date(at + MIDNIGHT) {
             meters.iter_mut().filter(|meter| meter.daily).for_each(|meter| meter.used = None);
@@ -163,11 +197,9 @@ impl Reader {
         let (problem, why) = partial.map(|failed| (failed.problem, failed.why)).unzip();
         let report =
             SourceReport { kind: self.config.kind, day, licenses: Some(licenses), meters: Some(meters), problem };
-        Checked {
-            name: self.config.name.clone(),
-            report: SourceReading::new(report, verdict),
-            why: why.unwrap_or_default(),
-        }
+        let mut report = SourceReading::new(report, verdict);
+        report.holders = holders;
+        Checked { name: self.config.name.clone(), report, why: why.unwrap_or_default() }
     }
 
     fn failed(&self, Failed { problem, why, .. }: Failed) -> Checked {
@@ -181,6 +213,14 @@ impl Reader {
             why,
         }
     }
+}
+
+fn within_limits(found: Found) -> Result<Found, Failed> {
+    if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE {
+        let why = format!("the source has more than {MAX_PER_SOURCE} licenses or meters");
+        return Err(Failed::new(SourceProblem::TooLarge, why));
+    }
+    Ok(found)
 }
 
 /// Reads each source once.

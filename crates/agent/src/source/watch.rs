@@ -1,4 +1,4 @@
-//! Reads each source every minute and reports it to the cluster. Each reading replaces the previous one, so readings
+//! Reads each source periodically and reports it to the cluster. Each reading replaces the previous one, so readings
 //! are never stored or resent.
 
 use std::time::Duration;
@@ -10,7 +10,7 @@ use quartermaster_types::api::{Refusal, SourceProblem, SourceReading};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
-use super::{Checked, MAX_CONCURRENT_READS, Reader};
+use super::{Checked, MAX_CONCURRENT_READS, Method, Reader};
 use crate::clock::now_ms;
 use crate::error::AgentError;
 use crate::http::{Failed, hash};
@@ -18,6 +18,7 @@ use crate::send::login::Login;
 use crate::send::{Connection, send};
 use crate::spool::disk::Disk;
 
+/// The time between two readings of an HTTP API.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Delay between the reads of two sources, chosen so that the maximum number of sources fits into the interval.
 const SPACING: Duration = Duration::from_millis(25);
@@ -33,7 +34,7 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     let watch = async |(reader, place): (&Reader, u32)| {
         let mut login = reader.login(disk);
         let mut last_logged = String::new();
-        let mut rounds = interval_at(Instant::now() + SPACING * place, INTERVAL);
+        let mut rounds = interval_at(Instant::now() + SPACING * place, reader.interval());
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             rounds.tick().await;
@@ -109,9 +110,19 @@ async fn report<C: Fn() -> Result<Client, ClientError>>(
 }
 
 impl Reader {
+    fn interval(&self) -> Duration {
+        match &self.method {
+            Method::Http(_) => INTERVAL,
+            Method::Program(program) => program.config.interval,
+        }
+    }
+
     fn login(&self, disk: &Disk) -> Login {
+        let endpoint = match &self.method {
+            Method::Http(api) => &api.config,
+            Method::Program(_) => return Login::of_source(disk.clone(), Vec::new(), &self.config.name, "program"),
+        };
         // Changed settings allow a new login attempt.
-        let endpoint = &self.config.endpoint;
         let urls: Vec<&str> = endpoint.urls.iter().map(|url| url.as_str()).collect();
         let settings = format!("{} {} {:?}", self.config.name, urls.join(" "), endpoint.credential);
         let files = endpoint.credential.iter().map(|(_, file)| file.clone()).collect();

@@ -14,10 +14,11 @@ use super::file::{self, Config, Fault, fault};
 use super::inputs::{self, NewLicense};
 use super::order::{self, Ordered};
 use super::plan::{self, Goal};
-use super::settings;
 use super::step::{Action, Kind, Step};
+use super::{bindings, settings};
 use crate::labels::Slaves;
 use crate::print::{self, Field};
+use crate::seat::bind;
 use crate::{Context, Exit, Failure, files, prompt, toml_file, warnings};
 
 /// Without a terminal, a progress line is printed after this many steps.
@@ -153,7 +154,13 @@ impl Apply {
         }
         let passwords = inputs::passwords(&wanted, &found, dir)?;
         let objects = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords)?;
-        let warnings = side_effects(&found, &objects);
+        let mut warnings = side_effects(&found, &objects);
+        for (name, binding) in bindings::in_file(&wanted) {
+            if objects.steps.iter().any(|step| step.kind == Kind::Seats && step.name == *name) {
+                let why = bind::obstacle(client, &binding).await;
+                warnings.extend(why.map(|why| format!("no seats of {name} can be granted yet: {why}")));
+            }
+        }
         let obstacle = order::missing_right(&found, first.iter().chain(&objects.steps)).or(objects.obstacle);
         Ok(Plan { wanted, passwords, etags: found.etags, first, objects: objects.steps, obstacle, warnings })
     }

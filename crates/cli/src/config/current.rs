@@ -83,7 +83,10 @@ impl Current {
         for listed in client.seat_types().await? {
             let one: types::SeatType = client.send(Request::get(["seats", &listed.product])).await?.read()?;
             let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
-            let seat_type = one.rules.map_or_else(new_seat_type, seat_type);
+            let mut seat_type = one.rules.map_or_else(new_seat_type, seat_type);
+            if let Some(types::SeatBinding { source, feature, spare, .. }) = one.binding {
+                (seat_type.source, seat_type.feature, seat_type.spare) = (Some(source), Some(feature), Some(spare));
+            }
             found.note(Kind::Seats, &one.product, one.etag);
             found.seats.insert(one.product.clone(), one.count);
             found
@@ -224,5 +227,6 @@ fn seat_type(rules: types::SeatRules) -> SeatType {
         borrow_for: Some(Span(rules.borrow_ms)),
         priorities: Some(rules.priorities),
         reserve: Some(BTreeMap::new()),
+        ..SeatType::default()
     }
 }

@@ -78,6 +78,13 @@ pub(super) struct Pool {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct SeatType {
+    /// The source of a bound type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) source: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) feature: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) spare: Option<u64>,
     pub(super) allow: Option<Allowed>,
     pub(super) deny: Option<Names>,
     /// 0 for no limit.

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod apply;
+mod bindings;
 mod current;
 mod file;
 mod inputs;

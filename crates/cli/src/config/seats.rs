@@ -1,4 +1,4 @@
-//! Plans the changes to seat rules and reservations.
+//! Plans the changes to seat types: their rules, reservations and bindings.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use quartermaster_client::types::{NewReservation, SeatRulesChanges};
 use quartermaster_core::domain::seat::rules::{self, MAX_RESERVATIONS, Principal, SeatRules};
 use serde_json::json;
 
+use super::bindings;
 use super::current::new_seat_type;
 use super::file::{Fault, SeatType, all, fault, get};
 use super::plan::{Goal, refused};
@@ -14,26 +15,37 @@ use super::step::{Kind, Step, fields};
 
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let found = &goal.found.config.seats;
-    for (name, wanted) in all(&goal.wanted.seats) {
-        let missing = || fault(&["seats", name], format!("no license provides seats of type {name}"));
-        check(goal, name, (get(found, name).ok_or_else(missing)?, wanted))?;
-    }
-    // A seat type exists as long as its licenses do, so pruning only resets its rules.
-    let reset = goal.prune.contains(&Kind::Seats).then(new_seat_type);
+    let defaults = new_seat_type();
+    // Types that are not in the file come first, because unbinding one may free its feature for another.
     let mut steps = Vec::new();
-    for (name, before) in all(found) {
-        let Some(wanted) = get(&goal.wanted.seats, name).or(reset.as_ref()) else {
+    for (name, before) in all(found).filter(|(name, _)| get(&goal.wanted.seats, name).is_none()) {
+        if !goal.prune.contains(&Kind::Seats) {
             check_references(goal, name, before, &SeatType::default())?;
             continue;
-        };
-        check_references(goal, name, before, wanted)?;
-        let rules = SeatType { reserve: None, ..wanted.clone() };
-        steps.extend(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
-        if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
-            steps.extend(reservations(name, before, wanted));
         }
+        // A licensed type exists as long as its licenses do, so pruning only resets its rules.
+        steps.extend(rule_steps(name, before, &defaults));
+        steps.extend(before.source.as_ref().map(|_| bindings::removal(name)));
+    }
+    steps.extend(bindings::steps(goal)?);
+    for (name, wanted) in all(&goal.wanted.seats) {
+        let missing = || fault(&["seats", name], format!("no license provides seats of type {name}"));
+        let before = get(found, name).or(wanted.source.as_ref().map(|_| &defaults)).ok_or_else(missing)?;
+        check(goal, name, (before, wanted))?;
+        check_references(goal, name, before, wanted)?;
+        steps.extend(rule_steps(name, before, wanted));
     }
     Ok(steps)
+}
+
+fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType) -> Vec<Step> {
+    let rules = SeatType { reserve: None, source: None, feature: None, spare: None, ..wanted.clone() };
+    let mut steps =
+        Vec::from_iter(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
+    if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
+        steps.extend(reservations(name, before, wanted));
+    }
+    steps
 }
 
 fn request(name: &str, rules: &SeatType) -> Request {
@@ -122,7 +134,12 @@ fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -
     }
     let kept = || wanted.reserve.iter().flatten().filter(|(_, seats)| **seats > 0);
     let had = |whom: &str| before.reserve.as_ref().and_then(|all| all.get(whom)).copied().unwrap_or_default();
-    let (sum, count) = (kept().map(|(_, seats)| *seats).fold(0, u64::saturating_add), goal.found.seats[name]);
+    let sum = kept().map(|(_, seats)| *seats).fold(0, u64::saturating_add);
+    // The size of a bound type is only known once its feature has been read.
+    let is_unread = wanted.feature.is_some() && wanted.feature != before.feature;
+    let count =
+        goal.found.seats.get(name).copied().filter(|count| !is_unread && (*count > 0 || before.source.is_none()));
+    let count = count.unwrap_or(u64::MAX);
     if sum > count && kept().any(|(whom, seats)| *seats > had(whom)) {
         return Err(fault(
             &["seats", name, "reserve"],

@@ -8,7 +8,7 @@ use quartermaster_client::Request;
 use quartermaster_client::types::SeatRulesChanges;
 use quartermaster_types::duration::millis;
 
-use super::TYPE;
+use super::bind;
 use crate::list::{Names, all, names};
 use crate::warnings;
 use crate::{Context, Failure};
@@ -64,7 +64,7 @@ impl Rules {
         let listed = changes.allow.iter().flatten().chain(&changes.deny).flatten();
         let prioritized = changes.priorities.iter().flat_map(BTreeMap::keys);
         warnings::unknown_principals(&client, listed.chain(prioritized).cloned().collect()).await;
-        context.out.one(&seat_type, &TYPE)
+        bind::show(context, &seat_type)
     }
 
     fn changes(self) -> SeatRulesChanges {

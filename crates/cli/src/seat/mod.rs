@@ -1,5 +1,6 @@
 //! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs that need them.
 
+pub(super) mod bind;
 mod change;
 mod proof;
 pub(super) mod run;
@@ -35,6 +36,8 @@ Examples:
   quartermaster seat queue review
   quartermaster seat reserve review group:lab 5
   quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
+  quartermaster seat bind sim --source eda --feature simulator --spare 1
+  quartermaster seat unbind sim
   quartermaster seat borrow 17 --for 48h --out laptop.proof
   quartermaster seat verify laptop.proof --ca ca.pem
   quartermaster seat proof 17 --out laptop.proof
@@ -104,6 +107,13 @@ pub(super) enum SeatCommand {
     },
     /// Change the access rules, limits and leases of a seat type; omitted options stay unchanged
     Rules(Box<change::Rules>),
+    /// Queue for the seats of a FlexNet, RLM or other license server
+    Bind(bind::Bind),
+    /// Remove the binding of a seat type; running jobs keep their seats
+    Unbind {
+        /// Seat type
+        name: String,
+    },
     /// Borrow your seat for offline use, until a fixed time
     Borrow {
         /// Session id, user name, client name, or the type of which you have one seat
@@ -236,10 +246,10 @@ impl SeatCommand {
             SeatCommand::Run(_) => Err(Failure::failed("`seat run` must run in its own process")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
-            SeatCommand::List => out
-                .if_empty("no seat types found")
-                .list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
-            SeatCommand::Show { name } => out.one(&fetch(context, Request::get(["seats", &name])).await?, &TYPE),
+            SeatCommand::Bind(bind) => bind.run(context).await,
+            SeatCommand::Unbind { name } => bind::unbind(context, &name).await,
+            SeatCommand::List => list(context).await,
+            SeatCommand::Show { name } => bind::show(context, &fetch(context, Request::get(["seats", &name])).await?),
             SeatCommand::Sessions { seat_type, holder, state } => {
                 let client = context.client.connect()?;
                 warnings::unknown(&client, Object::SeatType, seat_type.as_deref()).await;
@@ -301,6 +311,11 @@ impl SeatCommand {
     }
 }
 
+async fn list(context: &Context) -> Result<(), Failure> {
+    let types = fetch(context, Request::get(["seats"]).query("all", true)).await?;
+    context.out.if_empty("no seat types found").list(&types, &bind::columns(context, &types))
+}
+
 /// Returns the columns of `seat sessions`. A table shows the duration before the times, because a narrow terminal hides
 /// the last columns. CSV keeps it last, because programs may read the columns by position.
 fn session_columns(context: &Context) -> [Field; 10] {
@@ -326,7 +341,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
             "warning: {principal} not found; the seats stay unused until you create it or remove the reservation"
         ));
     }
-    context.out.one(&seat_type, &TYPE)
+    bind::show(context, &seat_type)
 }
 
 async fn session(context: &Context, name: String) -> Result<(Client, u64), Failure> {

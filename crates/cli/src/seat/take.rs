@@ -17,7 +17,8 @@ use crate::{Context, Failure, files, print};
 /// The options that `seat take` and `seat run` share.
 #[derive(Debug, Args)]
 pub(super) struct SeatOptions {
-    /// Number of workers [default: 1 if the type has workers, or the type's fixed number]
+    /// Number of workers [default: 1 if the type has workers, or the type's fixed number]; for a bound type, the number
+    /// of seats that the program checks out
     #[arg(long)]
     workers: Option<u64>,
     /// Fail instead of accepting a seat with fewer workers than requested

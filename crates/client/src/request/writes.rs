@@ -10,9 +10,9 @@ use bytes::Bytes;
 use crate::types::{
     BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GrantRequest, Group, Key, License, LoginAnswer,
     LoginRequest, MemberAddresses, MovedSlaves, NewChoice, NewKey, NewLeader, NewPassword, NewPool, NewReservation,
-    NewTicket, NewToken, NewUser, NewUserGroup, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat,
-    SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, User,
-    UserChanges, UserGroup, UserGroupChanges,
+    NewSeatBinding, NewTicket, NewToken, NewUser, NewUserGroup, Pool, PoolChanges, ReleaseRequest, Role, RoleRights,
+    SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket,
+    TokenAnswer, User, UserChanges, UserGroup, UserGroupChanges,
 };
 use crate::{Client, ClientError, Request};
 
@@ -190,6 +190,16 @@ writes! {
     /// Changes the rules of a seat type.
     fn set_seat_rules(seat_type: &str, changes: &SeatRulesChanges) -> SeatType {
         Request::patch(["seats", seat_type]).json(changes)
+    }
+
+    /// Binds a seat type to a feature of another license server, or changes its binding.
+    fn bind_seats(seat_type: &str, binding: &NewSeatBinding) -> SeatType {
+        Request::put(["seats", seat_type, "binding"]).json(binding)
+    }
+
+    /// Removes the binding of a seat type. Its sessions continue, and the type is removed with the last of them.
+    fn unbind_seats(seat_type: &str) {
+        Request::delete(["seats", seat_type, "binding"])
     }
 
     /// Reserves seats for a principal, which is written as `user:NAME` or `group:NAME`.

@@ -81,8 +81,11 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                         return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
                     }
                     position => {
+                        let stale = self.seat.as_ref().and_then(|seat| seat.stale_source.as_ref());
+                        let why = stale.map(|source| format!("; source {source} has no recent reading"));
                         position.inspect(|position| {
-                            (self.progress)(&format!("waiting in the queue at position {position}"))
+                            let why = why.unwrap_or_default();
+                            (self.progress)(&format!("waiting in the queue at position {position}{why}"));
                         });
                         last_response = requested;
                         continue;

@@ -84,11 +84,11 @@ impl SeatError {
     /// Returns true if the same request may succeed later, because the seats are in use or the cluster is unavailable.
     #[must_use]
     pub fn is_temporary(&self) -> bool {
-        use types::Refusal::{NoSeatLeft, NoWorkersLeft};
+        use types::Refusal::{NoSeatLeft, NoWorkersLeft, ReadingStale};
         let SeatError::Client(error) = self else {
             return matches!(self, SeatError::TimedOut { .. } | SeatError::Unlicensed(ProofError::Overused { .. }));
         };
-        let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. }));
+        let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. } | ReadingStale { .. }));
         let is_untrusted = matches!(error, ClientError::NoNode { tried }
             if !tried.is_empty() && tried.iter().all(|attempt| attempt.kind().is_certificate_error()));
         is_full || checkout::is_limit(error) || (is_unserved(error) && !is_untrusted)

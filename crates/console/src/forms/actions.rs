@@ -243,6 +243,11 @@ const USAGE: &[Action] = &[Action {
     ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
 }];
 
+const SOURCE: Field = field("source", "Source", Kind::Name, "A source of kind flexnet, rlm or command.");
+const FEATURE: Field = field("feature", "Feature", Kind::Name, "One of the source's meters.");
+const SPARE: Field =
+    field("spare", "Spare seats", Kind::Number, "Left free for users who check out between two readings.");
+
 const SEATS: &[Action] = &[
     Action {
         subject: Subject::Seat,
@@ -282,6 +287,25 @@ const SEATS: &[Action] = &[
         effect: "The limits apply to new requests. Seats that are already held are not affected.",
         then: Then::Page("seat-type"),
         ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
+    },
+    Action {
+        subject: Subject::New("seats"),
+        fields: &[field("type", "Seat type", Kind::Name, "The name that jobs will use."), SOURCE, FEATURE, SPARE],
+        effect: "Jobs wait in the queue until the other license server has a free seat.",
+        ..action("bind-seats", "Bind seat type", "Bind a seat type", "bindSeats")
+    },
+    Action {
+        subject: Subject::SeatBinding,
+        fields: &[SOURCE, FEATURE, SPARE],
+        effect: "Seats that are already held are not affected.",
+        then: Then::Page("seat-type"),
+        ..action("rebind-seats", "Change binding", "Change binding", "bindSeats")
+    },
+    Action {
+        subject: Subject::Item("seats", name!(SeatType.product)),
+        effect: "No more seats are granted. Running jobs keep theirs, and the type is removed when the last one ends.",
+        confirm: Confirm::Name,
+        ..action("unbind-seats", "Unbind seat type", "Unbind", "unbindSeats")
     },
 ];
 

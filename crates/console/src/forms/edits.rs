@@ -18,7 +18,7 @@ const MAX_NAMES: usize = 15;
 const MAX_RECORDS: usize = 1_000;
 
 /// The commands that edit a versioned object.
-const EDITS: [&str; 14] = [
+const EDITS: [&str; 16] = [
     "create_pool",
     "edit_pool",
     "move_slaves",
@@ -31,6 +31,8 @@ const EDITS: [&str; 14] = [
     "edit_user_group",
     "set_seat_rules",
     "reserve_seats",
+    "bind_seats",
+    "unbind_seats",
     "change_settings",
     "set_policy",
 ];

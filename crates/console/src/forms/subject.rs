@@ -26,6 +26,7 @@ pub(super) enum Subject {
     Seat,
     Pool,
     SeatRules,
+    SeatBinding,
     Member,
     /// The cluster as a whole.
     Cluster,
@@ -69,6 +70,7 @@ impl Subject {
                 (json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description}), "")
             }
             Subject::SeatRules => (json!(body::<SeatType>(&read(item("seats")?).await?)?.rules), ""),
+            Subject::SeatBinding => (json!(body::<SeatType>(&read(item("seats")?).await?)?.binding), ""),
             Subject::Member => {
                 let cluster: Cluster = api.get(Url::api("cluster")).await?;
                 let member = cluster.members.iter().find(|member| member.id.to_string() == visit.param("name"));

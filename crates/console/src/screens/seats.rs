@@ -2,7 +2,7 @@
 
 use quartermaster_api::fields::name;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_types::api::{self as api, JournalPage, Seat, SeatDay, SeatState, SeatType};
+use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, SeatDay, SeatState, SeatType};
 use quartermaster_types::duration;
 use serde_json::json;
 
@@ -28,6 +28,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
+        .links(visit.actions(&["bind-seats"], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
         .section(refusals(visit, "").await))
@@ -36,15 +37,39 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     let page = visit.page("seat-type").with("name", &seats.product);
     let count = |count, state: SeatState| Cell::number(count).link(page.clone().with("sessions.state", state));
+    let binding = seats.binding.as_ref();
+    let outside = binding.and_then(|binding| binding.outside).map(|seats| format!("and {} outside", grouped(seats)));
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
-        Cell::share(seats.used, seats.count),
+        Cell::share(seats.used, seats.count).note(outside.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
-        Cell::number(seats.free),
+        Cell::number(seats.free).note(binding.map(reading).unwrap_or_default()),
         Cell::number(seats.kept),
         count(seats.borrowed, SeatState::Borrowed),
         Cell::share(seats.used_workers, seats.workers),
     ]
+}
+
+/// Describes the age of a bound type's last reading.
+fn reading(binding: &SeatBinding) -> String {
+    let stale = if binding.stale { "stale, " } else { "" };
+    binding
+        .age_ms
+        .map_or_else(|| "not read yet".to_owned(), |ms| format!("{stale}read {} ago", duration::rough(ms / 1_000)))
+}
+
+fn binding_section(visit: &Visit, binding: &SeatBinding) -> Section {
+    let seats = |count: Option<u64>| count.map_or_else(|| Cell::text("unknown"), Cell::number);
+    let source =
+        if visit.may(Right::View) { visit.named("source", &binding.source) } else { Cell::text(&binding.source) };
+    Section::new("Binding").block(Block::facts([
+        ("Source", source),
+        ("Feature", Cell::text(&binding.feature)),
+        ("Spare seats", Cell::number(binding.spare)),
+        ("In use outside the queue", seats(binding.outside)),
+        ("Held but not listed by the server", seats(binding.unmatched)),
+        ("Last reading", binding.read_at.map_or_else(|| Cell::text("none"), |time| visit.clock.relative(time))),
+    ]))
 }
 
 pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
@@ -62,11 +87,20 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
             vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]
         });
     let reservations = Table::new(&["For", "In use"], reservations).or("No seats are reserved.");
+    let binding = seats.binding.as_ref();
+    let paused = binding.filter(|binding| binding.stale).map(|binding| {
+        let why = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
+        Notice::new(Tone::Warning, "No seats are granted.").more(why)
+    });
+    let binding_actions: &[&str] = if binding.is_some() { &["rebind-seats", "unbind-seats"] } else { &[] };
     Ok(Page::new("seats", name)
+        .notice(paused)
         .lead(&seats.description)
         .links(visit.history(name))
         .links(visit.actions(&["reserve-seats", "limit-seats"], name))
+        .links(visit.actions(binding_actions, name))
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
+        .section(binding.map(|binding| binding_section(visit, binding)))
         .section(sessions(visit, name).await)
         .section(peaks)
         .section(denials)

@@ -29,6 +29,7 @@ use super::name::{Hash, Map, Name, Set, SlaveId};
 use super::pool::PoolUid;
 use super::replies::{KeyReply, Replies};
 use super::rules::Rules;
+use super::seat::binding::BoundType;
 use super::seat::history::SeatDay;
 use super::seat::outage::Outage;
 use super::seat::rules::{Principal, SeatRules};
@@ -128,6 +129,10 @@ enum Chunk {
     Accounting(accounting::Part),
     /// The verdict of a source in an earlier chunk (since rules version 8). Omitted if it is empty.
     SourceVerdict(Name, Arc<Verdict>),
+    /// Seat types that are bound to features of sources (since rules version 8).
+    BoundTypes(Vec<(Name, BoundType)>),
+    /// Seat types that were unbound recently (since rules version 8).
+    UnboundTypes(Vec<Name>),
 }
 
 /// Seat data without the large collections.
@@ -227,12 +232,15 @@ fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     removed.chain(quotas).chain(deleted)
 }
 
-/// Returns the chunks for borrow proofs, outages and license assignments. There are none before rules version 7.
+/// Returns the chunks for borrow proofs, outages, license assignments and bindings. There are none before rules
+/// version 7.
 fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
     let covers = chunked(seats.covers.entries(), |part| Chunk::Covers(part.collect()));
-    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers)
+    let bound = chunked(seats.bindings.types.clone().into_iter(), |part| Chunk::BoundTypes(part.collect()));
+    let unbound = chunked(seats.bindings.former.iter(), |part| Chunk::UnboundTypes(part.cloned().collect()));
+    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers).chain(bound).chain(unbound)
 }
 
 /// Returns the chunks for sources and their verdicts. There are no verdicts before rules version 8.
@@ -420,15 +428,14 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Members(members) => {
             members.iter().for_each(|(name, user)| state.accounts.user_groups.join(name, user));
         }
-        Chunk::JobState(frame) => {
-            let JobFrame { last, closing, audited, limits } = *frame;
-            state.jobs = Arc::new(Jobs { last, closing, audited, limits, ..Jobs::default() });
-        }
-        Chunk::Jobs(jobs) => {
-            let into = Arc::make_mut(&mut state.jobs);
-            jobs.into_iter().for_each(|job| job::put(into, (*job).clone()));
-        }
-        Chunk::Seats(_) | Chunk::SeatSessions(_) | Chunk::SeatQueue(_) | Chunk::SeatDays(_) => {
+        Chunk::JobState(frame) => state.jobs = Arc::new(jobs_of(*frame)),
+        Chunk::Jobs(all) => all.into_iter().for_each(|job| job::put(Arc::make_mut(&mut state.jobs), (*job).clone())),
+        Chunk::Seats(_)
+        | Chunk::SeatSessions(_)
+        | Chunk::SeatQueue(_)
+        | Chunk::SeatDays(_)
+        | Chunk::BoundTypes(_)
+        | Chunk::UnboundTypes(_) => {
             load_seats(Arc::make_mut(&mut state.seats), chunk);
         }
     }
@@ -437,6 +444,10 @@ fn load(state: &mut State, chunk: Chunk) {
 fn job_frame(jobs: &Jobs) -> JobFrame {
     let Jobs { last, closing, audited, limits, .. } = jobs.clone();
     JobFrame { last, closing, audited, limits }
+}
+
+fn jobs_of(JobFrame { last, closing, audited, limits }: JobFrame) -> Jobs {
+    Jobs { last, closing, audited, limits, ..Jobs::default() }
 }
 
 fn load_seats(seats: &mut Seats, chunk: Chunk) {
@@ -450,6 +461,8 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         Chunk::SeatDays(days) => {
             seats.days.extend(days.into_iter().map(|(day, seat_type, seat_day)| ((day, seat_type), seat_day)));
         }
+        Chunk::BoundTypes(types) => types.into_iter().for_each(|(name, bound)| seats.bindings.insert(&name, bound)),
+        Chunk::UnboundTypes(names) => seats.bindings.former.extend(names),
         Chunk::Frame(_)
         | Chunk::End
         | Chunk::Slaves(_)

@@ -148,6 +148,10 @@ pub enum CommandKind {
     RecordTokenUse,
     /// Counts the refusals that were not audited individually. This kind has no corresponding command.
     CountRefusals,
+    /// [`SeatCommand::Bind`]
+    BindSeats,
+    /// [`SeatCommand::Unbind`]
+    UnbindSeats,
 }
 
 /// The hash chain that a record belongs to.
@@ -235,6 +239,8 @@ impl CommandKind {
             CommandKind::BorrowSeat => "borrow_seat",
             CommandKind::ReserveSeats => "reserve_seats",
             CommandKind::SetSeatRules => "set_seat_rules",
+            CommandKind::BindSeats => "bind_seats",
+            CommandKind::UnbindSeats => "unbind_seats",
             CommandKind::GrantSeats => "grant_seats",
             CommandKind::ExtendSeats => "extend_seats",
             CommandKind::ExpireSeats => "expire_seats",

@@ -9,7 +9,7 @@ use super::fair_use::repeats;
 use super::job::JobEvent;
 use super::rules::Rules;
 use super::seat::event::SeatEvent;
-use super::seat::outage;
+use super::seat::{binding, outage};
 use super::state::State;
 use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
@@ -37,8 +37,8 @@ pub(super) fn cost(events: &[Event]) -> usize {
 }
 
 /// Returns the events of the next deadlines up to `stamp`, at most `budget` of them. The order is roughly
-/// chronological: licenses that ended within the current day, the end of the day, other licenses, jobs, seats,
-/// credentials.
+/// chronological: licenses that ended within the current day, the end of the day, other licenses, readings, jobs,
+/// seats, credentials.
 pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     if state.cluster_id.is_empty() {
         return None;
@@ -61,6 +61,10 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     }
     if stamp.calendar.today == state.calendar.today && stamp.calendar != state.calendar {
         return Some((CommandKind::PassTime, vec![Event::CalendarChanged { calendar: stamp.calendar }]));
+    }
+    let stale = binding::due(state, stamp.at);
+    if !stale.is_empty() {
+        return Some((CommandKind::PassTime, stale));
     }
     // Jobs come before seats, because a job extends its seat's lease, and so does a queued job that starts when it
     // ends.
@@ -123,7 +127,8 @@ pub fn next_deadline(state: &State) -> Moment {
     let queue = (!state.seats.ready.is_empty()).then_some(state.now);
     let job = state.jobs.deadlines.get_min().map(|due| due.0);
     let outage = outage::next_deadline(state);
-    [license, token, lock, ticket, seat, queue, job, outage]
+    let reading = state.seats.bindings.next_deadline();
+    [license, token, lock, ticket, seat, queue, job, outage, reading]
         .into_iter()
         .flatten()
         .fold(state.calendar.ends, Moment::min)

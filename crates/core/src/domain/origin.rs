@@ -198,6 +198,8 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
             RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
         }
         SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
+        SeatCommand::Bind { seat_type, binding } => RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))]),
+        SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
         SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
             seat_type,
             &[

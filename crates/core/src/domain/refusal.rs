@@ -321,4 +321,18 @@ pub enum Refusal {
     RestrictedToken,
     /// The account has reached one of its daily limits.
     AccountLimit { limit: Limit, most: u64 },
+    /// The seat type is bound to a feature that has no recent reading.
+    ReadingStale {
+        seat_type: Name,
+        source: Name,
+        feature: Name,
+        /// The time of the last good reading, if there was one.
+        read: Option<Moment>,
+    },
+    /// The seat type is bound to a source, so it cannot be licensed, borrowed or proven.
+    SeatTypeBound { seat_type: Name, source: Name },
+    /// A license provides the seat type, so it cannot be bound or unbound.
+    SeatTypeLicensed { seat_type: Name },
+    /// Another seat type is already bound to the feature.
+    FeatureBound { feature: Name, seat_type: Name },
 }

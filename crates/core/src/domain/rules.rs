@@ -136,6 +136,8 @@ predicates! {
         has_source_verdicts,
         /// A source's daily counter keeps its highest value of each day instead of its last.
         keeps_source_counter_peaks,
+        /// A seat type can be bound to a feature of a source.
+        has_seat_bindings,
         /// API tokens can be restricted from creating credentials.
         has_restricted_tokens,
         /// The last use of each token is recorded.

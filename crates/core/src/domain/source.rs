@@ -1,5 +1,5 @@
 //! Sources, which are third-party license servers that an agent monitors. A source records what the server reported and
-//! when. It does not grant anything.
+//! when. It grants nothing, unless a seat type is [bound](super::seat::binding) to one of its meters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
+use super::seat::binding::{self, Holders};
 use super::source_verdict::Verdict;
 use super::state::State;
 use super::time::{Day, Moment};
@@ -49,6 +50,15 @@ pub enum SourceCommand {
     Forget { source: Name },
     /// Like `Report`, for a source whose verdict has changed. Only since rules version 8.
     Assess { source: Name, description: Option<Arc<Description>>, reading: Reading, verdict: Arc<Verdict> },
+    /// Like `Report`, for a source that seat types are bound to. Only since rules version 8.
+    Count {
+        source: Name,
+        description: Option<Arc<Description>>,
+        reading: Reading,
+        /// The source's verdict, if it has changed.
+        verdict: Option<Arc<Verdict>>,
+        holders: Box<Holders>,
+    },
 }
 
 /// An event about a source.
@@ -153,10 +163,12 @@ impl SourceCommand {
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {
-            SourceCommand::Report { description: Some(_), .. } | SourceCommand::Assess { description: Some(_), .. } => {
-                CommandKind::DescribeSource
+            SourceCommand::Report { description: Some(_), .. }
+            | SourceCommand::Assess { description: Some(_), .. }
+            | SourceCommand::Count { description: Some(_), .. } => CommandKind::DescribeSource,
+            SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. } => {
+                CommandKind::ReadSource
             }
-            SourceCommand::Report { .. } | SourceCommand::Assess { .. } => CommandKind::ReadSource,
             SourceCommand::Forget { .. } => CommandKind::ForgetSource,
         }
     }
@@ -166,6 +178,7 @@ impl SourceCommand {
     pub const fn source(&self) -> &Name {
         let (SourceCommand::Report { source, .. }
         | SourceCommand::Assess { source, .. }
+        | SourceCommand::Count { source, .. }
         | SourceCommand::Forget { source }) = self;
         source
     }
@@ -186,8 +199,9 @@ impl SourceEvent {
 pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
     let source = command.source().clone();
     let exists = state.sources.contains_key(command.source());
-    let (SourceCommand::Report { description, reading, .. } | SourceCommand::Assess { description, reading, .. }) =
-        command
+    let (SourceCommand::Report { description, reading, .. }
+    | SourceCommand::Assess { description, reading, .. }
+    | SourceCommand::Count { description, reading, .. }) = command
     else {
         if !exists {
             return Err(Refusal::NoSuchSource { source: shortened(&source) });
@@ -208,13 +222,20 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
         check_description(state, &source, &description, factor * MAX_SOURCE_ITEMS)?;
         events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
     }
-    if let SourceCommand::Assess { verdict, .. } = command
+    if let SourceCommand::Assess { verdict, .. } | SourceCommand::Count { verdict: Some(verdict), .. } = command
         && state.rules.has_source_verdicts()
     {
         verdict.check()?;
         events.push(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) }));
     }
-    events.push(Event::Source(SourceEvent::Read { source, reading: reading.clone() }));
+    events.push(Event::Source(SourceEvent::Read { source: source.clone(), reading: reading.clone() }));
+    if let SourceCommand::Count { holders, .. } = command
+        && state.rules.has_seat_bindings()
+        && let Some(description) = description.as_ref().or(state.sources.get(&source).map(|known| &known.description))
+    {
+        holders.check()?;
+        events.extend(binding::counts(state, &source, description, reading, holders));
+    }
     Ok(events)
 }
 

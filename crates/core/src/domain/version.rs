@@ -30,7 +30,7 @@ pub enum Object<'a> {
     User(&'a str),
     Role(&'a str),
     UserGroup(&'a str),
-    /// A seat type's rules and reservations.
+    /// A seat type's rules, reservations and binding.
     SeatType(&'a str),
     /// The settings, with the schedule of backups and the policies.
     Settings,
@@ -77,9 +77,12 @@ impl<'a> Object<'a> {
                 | UserCommand::EditUserGroup { name, .. }
                 | UserCommand::DeleteUserGroup { name },
             ) => Object::UserGroup(name),
-            Command::Seat(SeatCommand::SetRules { seat_type, .. } | SeatCommand::Reserve { seat_type, .. }) => {
-                Object::SeatType(seat_type)
-            }
+            Command::Seat(
+                SeatCommand::SetRules { seat_type, .. }
+                | SeatCommand::Reserve { seat_type, .. }
+                | SeatCommand::Bind { seat_type, .. }
+                | SeatCommand::Unbind { seat_type },
+            ) => Object::SeatType(seat_type),
             Command::ChangeSettings(_) | Command::ChangeSchedule { .. } | Command::SetPolicy { .. } => Object::Settings,
             _other => return None,
         })
@@ -110,7 +113,10 @@ impl<'a> Object<'a> {
                 let seat_type = &state.seats.types.get(name)?.name;
                 let reserved: Vec<_> =
                     state.seats.reservations_of(seat_type).map(|(of, kept)| (of, kept.seats)).collect();
-                hash(&(&*state.seats.rules_of(seat_type), reserved))
+                let rules = state.seats.rules_of(seat_type);
+                let fields = (&*rules, reserved);
+                let bound = state.seats.bindings.types.get(name);
+                bound.map_or_else(|| hash(&fields), |bound| hash(&(&fields, &bound.binding)))
             }
             Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
         })

@@ -52,9 +52,13 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::UserGroupMembers { name, .. }
         | Event::UserGroupDeleted { name }
         | Event::SlaveEdited { label: name, .. }
-        | Event::Seat(SeatEvent::Reserved { seat_type: name, .. } | SeatEvent::RulesSet { seat_type: name, .. }) => {
-            name
-        }
+        | Event::Seat(
+            SeatEvent::Reserved { seat_type: name, .. }
+            | SeatEvent::RulesSet { seat_type: name, .. }
+            | SeatEvent::Bound { seat_type: name, .. }
+            | SeatEvent::Unbound { seat_type: name }
+            | SeatEvent::CountExpired { seat_type: name },
+        ) => name,
         Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,
         Event::LicenseInstalled { license } => &license.label,

@@ -60,7 +60,8 @@ fn of_levels(state: &State) -> Vec<Excess<'_>> {
 }
 
 fn of_seats(state: &State) -> impl Iterator<Item = Excess<'_>> {
-    let types = state.seats.types.iter().flat_map(|(name, seat_type)| {
+    let own = state.seats.types.iter().filter(|(name, _)| !state.seats.bindings.is_external(name));
+    let types = own.flat_map(|(name, seat_type)| {
         let (tally, limits) = (state.seats.tally(name), state.jobs.limits.get(name));
         let [users, holds] =
             [&state.seats.user_counts, &state.jobs.holds].map(|counts| counts.get(name).copied().unwrap_or(0));

@@ -182,16 +182,18 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
         let peak = &mut peaks.entry(name).or_default()[usize::from(*day > today.back(WEEK))];
         *peak = Some(statistics.peak_held).max(*peak);
     }
-    state.seats.types.values().filter(|seat_type| seat_type.count > 0).filter_map(move |seat_type| {
-        let (name, count, tally) = (&seat_type.name, seat_type.count, state.seats.tally(&seat_type.name));
-        if tally.held >= count {
-            return Some(Item { at: state.now, name, basis: Basis::NoSeats { count, waiting: tally.waiting } });
-        }
-        let [Some(peak_before), Some(peak)] = *peaks.get(name)? else { return None };
-        let days = scaled(count.saturating_sub(peak), WEEK.into(), peak.checked_sub(peak_before)?)?;
-        let basis = Basis::Seats { count, peak, peak_before };
-        (days <= HORIZON_DAYS.into()).then(|| Item { at: state.calendar.ends.plus_ms(days * DAY_MS), name, basis })
-    })
+    state.seats.types.values().filter(|seat_type| seat_type.licensed && seat_type.count > 0).filter_map(
+        move |seat_type| {
+            let (name, count, tally) = (&seat_type.name, seat_type.count, state.seats.tally(&seat_type.name));
+            if tally.held >= count {
+                return Some(Item { at: state.now, name, basis: Basis::NoSeats { count, waiting: tally.waiting } });
+            }
+            let [Some(peak_before), Some(peak)] = *peaks.get(name)? else { return None };
+            let days = scaled(count.saturating_sub(peak), WEEK.into(), peak.checked_sub(peak_before)?)?;
+            let basis = Basis::Seats { count, peak, peak_before };
+            (days <= HORIZON_DAYS.into()).then(|| Item { at: state.calendar.ends.plus_ms(days * DAY_MS), name, basis })
+        },
+    )
 }
 
 fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {

@@ -4,6 +4,7 @@ use super::statement::Period;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::rules::Rules;
+use crate::domain::seat::binding::BoundType;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
@@ -19,7 +20,12 @@ pub struct TypeView<'a> {
     pub seat_type: &'a SeatType,
     /// The current use.
     pub tally: Tally,
-    /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held.
+    /// The type's binding and last reading, if it is bound.
+    pub bound: Option<&'a BoundType>,
+    /// Seats that sessions hold. A session of a bound type holds one for each of its workers.
+    pub used: u64,
+    /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held. For a
+    /// bound type, these are the seats that can be granted now.
     pub free: u64,
     /// Workers that nobody holds.
     pub free_workers: u64,
@@ -55,13 +61,17 @@ pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
 
 fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
     let tally = state.seats.tally(&seat_type.name);
-    TypeView {
+    let view = TypeView {
         seat_type,
         tally,
+        bound: state.seats.bindings.types.get(&seat_type.name),
+        used: tally.held,
         free: seat_type.count.saturating_sub(tally.held),
         free_workers: seat_type.workers.saturating_sub(tally.workers),
         estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
-    }
+    };
+    let Some(free) = view.bound.map(|bound| bound.free(tally.workers, state.now)) else { return view };
+    TypeView { used: tally.workers, free, free_workers: free, ..view }
 }
 
 /// Returns a session or queue entry by its id.
@@ -98,7 +108,9 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
     period.recent_days(state).filter_map(move |day| {
         let active = state.seats.days.get(&(day, seat_type.clone())).copied();
         let idle = |count| (count > 0).then_some(SeatDay { count, ..SeatDay::default() });
-        let statistics = if day == state.calendar.today && state.rules.covers_last_day() {
+        let statistics = if state.seats.bindings.is_external(seat_type) {
+            active
+        } else if day == state.calendar.today && state.rules.covers_last_day() {
             let count = Entitlement::today(state).seats().remove(seat_type).unwrap_or(0);
             let active = active.map(|statistics| SeatDay { count, ..statistics });
             active.or_else(|| idle(count).filter(|_| state.rules.keeps_accounting()))

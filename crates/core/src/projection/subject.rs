@@ -156,9 +156,13 @@ impl Subject {
             }
             SeatEvent::Ended { ids, .. } => ids.iter().any(|id| self.is_session(*id)),
             SeatEvent::Reserved { seat_type, principal, .. } => self.is(seat_type) || self.is(principal.name()),
-            SeatEvent::RulesSet { seat_type, .. } => self.is(seat_type),
+            SeatEvent::Bound { seat_type, binding } => self.is(seat_type) || self.is(&binding.source),
+            SeatEvent::RulesSet { seat_type, .. }
+            | SeatEvent::Unbound { seat_type }
+            | SeatEvent::CountExpired { seat_type } => self.is(seat_type),
             SeatEvent::Extended { leases, .. } => leases.iter().any(|(id, _)| self.is_session(*id)),
-            SeatEvent::OutageEnded { .. } => false,
+            // Thousands of readings a day would bury the history of a seat type.
+            SeatEvent::Counted { .. } | SeatEvent::OutageEnded { .. } => false,
         }
     }
 }

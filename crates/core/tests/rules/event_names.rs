@@ -7,7 +7,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 70;
+pub(crate) const EVENTS: usize = 74;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -55,6 +55,10 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
         Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
         Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
+        Event::Seat(SeatEvent::Bound { .. }) => "SeatTypeBound",
+        Event::Seat(SeatEvent::Unbound { .. }) => "SeatTypeUnbound",
+        Event::Seat(SeatEvent::Counted { .. }) => "SeatsCounted",
+        Event::Seat(SeatEvent::CountExpired { .. }) => "SeatCountExpired",
         Event::Seat(SeatEvent::OutageEnded { .. }) => "OutageEnded",
         Event::Seat(SeatEvent::Extended { .. }) => "SeatsExtended",
         Event::UserGroupPut { .. } => "UserGroupPut",

@@ -26,6 +26,8 @@ use quartermaster_core::domain::pool::MoveSlaves;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::record::{Outcome, RECORD_FORMAT, Record};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::seat::binding::{Binding, Count, Holders};
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
@@ -233,6 +235,13 @@ fn seat_events() -> Vec<Event> {
         SeatEvent::RulesSet { seat_type, rules: Box::new(rules) },
         SeatEvent::OutageEnded { began: Moment(1), ended: until },
         SeatEvent::Extended { leases: vec![(7, until)], next: Some(300) },
+        SeatEvent::Bound { seat_type: "sim".into(), binding: binding() },
+        SeatEvent::Unbound { seat_type: "sim".into() },
+        SeatEvent::Counted {
+            seat_type: "sim".into(),
+            count: Count { issued: 20, outside: 3, unmatched: 1, at: Moment(1), until },
+        },
+        SeatEvent::CountExpired { seat_type: "sim".into() },
     ];
     let license =
         Event::LicenseInstalled { license: Box::new(quartermaster_testkit::world::seats("seats", "review", 10, 6)) };
@@ -300,6 +309,15 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },
         Refusal::NoSuchSource { source: "lm".into() },
         Refusal::BorrowBeyondLicense { seat_type: "sim".into(), longest_ms: 60_000 },
+        Refusal::ReadingStale {
+            seat_type: "sim".into(),
+            source: "lm".into(),
+            feature: "f".into(),
+            read: Some(Moment(1)),
+        },
+        Refusal::SeatTypeBound { seat_type: "sim".into(), source: "lm".into() },
+        Refusal::SeatTypeLicensed { seat_type: "sim".into() },
+        Refusal::FeatureBound { feature: "f".into(), seat_type: "sim".into() },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());
@@ -324,7 +342,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 5] {
+fn batches() -> [(&'static str, Vec<u8>); 6] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -352,8 +370,28 @@ fn batches() -> [(&'static str, Vec<u8>); 5] {
         batch(sources.into()),
         batch(owned.into()),
         batch(vec![Command::Source(assess)]),
+        batch(binding_commands()),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
+}
+
+fn binding() -> Binding {
+    Binding { source: "lm".into(), feature: "f".into(), spare: 1 }
+}
+
+fn binding_commands() -> Vec<Command> {
+    let count = SourceCommand::Count {
+        source: "lm".into(),
+        description: None,
+        reading: source_reading(7),
+        verdict: Some(source_verdict(4)),
+        holders: Box::new(Holders { interval_ms: 30_000, hosts: vec![("f".into(), vec![("ci-1".into(), 2)])] }),
+    };
+    vec![
+        Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding: binding() }),
+        Command::Source(count),
+        Command::Seat(SeatCommand::Unbind { seat_type: "sim".into() }),
+    ]
 }
 
 fn conditional(condition: Condition, command: Command) -> Command {

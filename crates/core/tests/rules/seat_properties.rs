@@ -210,7 +210,13 @@ impl Holdings {
             SeatEvent::Extended { leases, .. } => {
                 assert!(leases.iter().all(|(id, _)| self.held.contains_key(id) || self.waiting.contains_key(id)));
             }
-            SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } | SeatEvent::OutageEnded { .. } => {}
+            SeatEvent::Reserved { .. }
+            | SeatEvent::RulesSet { .. }
+            | SeatEvent::OutageEnded { .. }
+            | SeatEvent::Bound { .. }
+            | SeatEvent::Unbound { .. }
+            | SeatEvent::Counted { .. }
+            | SeatEvent::CountExpired { .. } => {}
         }
     }
 }

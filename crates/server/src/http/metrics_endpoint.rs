@@ -296,7 +296,7 @@ fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
         text.gauge(name, views.iter().map(|view| (vec![&view.seat_type.name], value(number(view)))));
     };
     each(metrics::SEATS_LIMIT, &|view| view.seat_type.count);
-    each(metrics::SEATS_IN_USE, &|view| view.tally.held);
+    each(metrics::SEATS_IN_USE, &|view| view.used);
     each(metrics::SEATS_KEPT, &|view| view.tally.held_back);
     each(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
     each(metrics::SEATS_WAITING, &|view| view.tally.waiting);

@@ -1,4 +1,4 @@
-//! The metrics about sources.
+//! The metrics about sources, and about the seat types that are bound to them.
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::source_sharing::{Sharing, all_expiries};
@@ -12,6 +12,7 @@ pub(super) fn write(text: &mut Exposition, state: &State) {
     meters(text, state, &sharing);
     licenses(text, state, &sharing);
     verdicts(text, state);
+    bindings(text, state);
 }
 
 fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
@@ -77,4 +78,19 @@ fn verdicts(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SOURCE_MESSAGES, messages);
     text.gauge(metrics::SOURCE_WARNINGS, warnings);
     text.gauge(metrics::SOURCE_WARNINGS_LIMIT, limits);
+}
+
+fn bindings(text: &mut Exposition, state: &State) {
+    let [mut outside, mut unmatched, mut ages, mut stale] = [(); 4].map(|()| Vec::new());
+    for (name, bound) in &state.seats.bindings.types {
+        let current = bound.current(state.now);
+        outside.extend(current.map(|count| (vec![name], value(count.outside))));
+        unmatched.extend(current.map(|count| (vec![name], value(count.unmatched))));
+        ages.extend(bound.count.map(|count| (vec![name], value(state.now.0.saturating_sub(count.at.0) / 1_000))));
+        stale.push((vec![name, &bound.binding.source, &bound.binding.feature], yes(current.is_none())));
+    }
+    text.gauge(metrics::SEATS_OUTSIDE, outside);
+    text.gauge(metrics::SEATS_UNMATCHED, unmatched);
+    text.gauge(metrics::SEATS_READING_AGE, ages);
+    text.gauge(metrics::SEATS_READING_STALE, stale);
 }

@@ -21,7 +21,7 @@ pub(crate) fn check(state: &State) {
     assert!(state.seats.queue_entries.values().all(|entry| state.accounts.users.contains_key(&entry.user)));
 }
 
-/// A type has the seats and workers that its valid licenses add up to.
+/// A type has the seats and workers that its valid licenses add up to, or that its server has issued.
 fn types(state: &State) {
     let mut sums: BTreeMap<&Name, (u64, u64)> = BTreeMap::new();
     for license in state.licensing.licenses.values() {
@@ -30,6 +30,10 @@ fn types(state: &State) {
             let sum = sums.entry(&grant.seat_type).or_default();
             *sum = (sum.0 + counts * grant.count, sum.1 + counts * grant.workers);
         }
+    }
+    for (name, bound) in &state.seats.bindings.types {
+        let issued = bound.count.map_or(0, |count| count.issued);
+        assert!(sums.insert(name, (issued, issued)).is_none(), "{name} is both bound and licensed");
     }
     for seat_type in state.seats.types.values() {
         assert_eq!(

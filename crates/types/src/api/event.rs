@@ -179,6 +179,14 @@ events! {
     SeatsReserved { r#type: String, r#for: String, seats: u64 }
     /// A seat type's rules were changed. The event contains the new rules.
     SeatRulesSet { r#type: String, rules: SeatRules }
+    /// A seat type was bound to a feature of a source, or its binding was changed.
+    SeatTypeBound { r#type: String, source: String, feature: String, spare: u64 }
+    /// A seat type's binding was removed.
+    SeatTypeUnbound { r#type: String }
+    /// The feature of a bound seat type was read.
+    SeatsCounted { r#type: String, issued: u64, outside: u64, unmatched: u64, until: Timestamp }
+    /// The last reading of a bound seat type became stale, so no seats are granted until the next one.
+    SeatCountExpired { r#type: String }
     /// A job was submitted in a seat's session.
     WorkAsked {
         work: u64, key: String, seat: u64, user: String, r#type: String, kind: String, label: String, bytes: u64,

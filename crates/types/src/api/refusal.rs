@@ -78,6 +78,10 @@ refusals! {
     NodeWasRemoved = "node_was_removed" { node: u64 }
     NoSuchSeatType = "no_such_seat_type" { name: String }
     SeatTypeExpired = "seat_type_expired" { r#type: String, last_expires: Option<Timestamp> }
+    SeatTypeBound = "seat_type_bound" { r#type: String, source: String }
+    SeatTypeLicensed = "seat_type_licensed" { r#type: String }
+    FeatureBound = "feature_bound" { feature: String, r#type: String }
+    ReadingStale = "reading_stale" { r#type: String, source: String, feature: String, read_at: Option<Timestamp> }
     NoSeatLeft = "no_seat_left" { r#type: String, count: u64, held: u64, kept: u64, waiting: u64 }
     NoWorkersLeft = "no_workers_left" { r#type: String, asked: u64, free: u64, workers: u64 }
     SeatNotAllowed = "seat_not_allowed" { r#type: String, user: String }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Timestamp};
+use super::{Date, SeatBinding, Timestamp};
 
 /// A seat type, with its licensed capacity and its current use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,11 +16,12 @@ pub struct SeatType {
     pub product: String,
     /// A description of the seat type.
     pub description: String,
-    /// Number of licensed seats.
+    /// Number of licensed seats or, for a bound type, the number that its server has issued.
     pub count: u64,
-    /// Number of seats in use. This can exceed `count` after a license expires or is removed.
+    /// Number of seats in use. This can exceed `count` after a license expires or is removed. A session of a bound type
+    /// counts once for each of its workers.
     pub used: u64,
-    /// Number of seats that are not in use.
+    /// Number of seats that are not in use. For a bound type, this excludes spare seats and is 0 without a recent reading.
     pub free: u64,
     /// Number of free seats that are reserved.
     pub kept: u64,
@@ -50,6 +51,9 @@ pub struct SeatType {
     pub audit_threshold_bytes: u64,
     /// The time at which the seat type's last license expires; null if that license is perpetual.
     pub expires: Option<Timestamp>,
+    /// The feature of another license server that provides the seats; absent unless the type is bound.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub binding: Option<SeatBinding>,
     /// The rules of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<SeatRules>,
@@ -146,6 +150,9 @@ pub struct Seat {
     /// if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unlicensed_seats: Option<u64>,
+    /// For a queue entry of a bound type, the source if it has no recent reading. The queue is paused until it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_source: Option<String>,
 }
 
 /// A new session or queue entry, with its token.

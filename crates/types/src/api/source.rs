@@ -13,6 +13,12 @@ string_enum! {
         Elastic = "elastic",
         /// A Redis Enterprise cluster.
         Redis = "redis",
+        /// A FlexNet Publisher server, read with `lmstat`.
+        Flexnet = "flexnet",
+        /// A Reprise License Manager server, read with `rlmstat`.
+        Rlm = "rlm",
+        /// Any other server, read with a program that prints JSON.
+        Command = "command",
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Severity, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport};
+use super::{Date, Severity, SourceHolders, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport};
 
 /// The data that an agent has read from a source. This is a [`SourceReport`] with a verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,10 @@ pub struct SourceReading {
     /// other reading clears it. Nodes before version 0.4 reject this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SourceVerdict>,
+    /// The hosts that hold seats. Bound seat types only use readings that have this field. Nodes before version 0.4
+    /// reject it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holders: Option<SourceHolders>,
 }
 
 /// What a source says about its own licensing, beyond its licenses and meters.
@@ -77,7 +81,7 @@ impl SourceReading {
     #[must_use]
     pub fn new(report: SourceReport, verdict: Option<SourceVerdict>) -> SourceReading {
         let SourceReport { kind, day, licenses, meters, problem } = report;
-        SourceReading { kind, day, licenses, meters, problem, verdict }
+        SourceReading { kind, day, licenses, meters, problem, verdict, holders: None }
     }
 
     /// Returns the reading for a cluster that cannot store verdicts. A bad verdict becomes the reading's problem, so

@@ -7,7 +7,7 @@ use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
     account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, openapi, pool, renewal,
-    seat, seat_proof, session, settings, slave, source, statement, usage, user_group,
+    seat, seat_binding, seat_proof, session, settings, slave, source, statement, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -336,6 +336,14 @@ pub static ROUTES: &[Route] = &[
         .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
+    async_route("PUT", "/api/v1/seats/{type}/binding", MANAGE_SEATS, |call| Box::pin(seat_binding::bind(call)))
+        .operation("bindSeats", "Bind a seat type to a feature of another license server, or change its binding")
+        .versioned()
+        .request(one::<schema::NewSeatBinding>())
+        .response(one::<schema::SeatType>()),
+    async_route("DELETE", "/api/v1/seats/{type}/binding", MANAGE_SEATS, |call| Box::pin(seat_binding::unbind(call)))
+        .operation("unbindSeats", "Remove a seat type's binding; its sessions continue")
+        .versioned(),
     sync_route("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
         .operation(
             "listSeatLine",

@@ -175,6 +175,7 @@ fn about_licenses(refusal: &Refusal) -> Option<Value> {
         Refusal::NoSuchSeatType { seat_type }
         | Refusal::SeatTypeExpired { seat_type, .. }
         | Refusal::NoSeatLeft { seat_type, .. }
+        | Refusal::ReadingStale { seat_type, .. }
         | Refusal::SeatNotAllowed { seat_type, .. }
         | Refusal::SeatsPerUser { seat_type, .. }
         | Refusal::SeatsPerAddress { seat_type, .. }

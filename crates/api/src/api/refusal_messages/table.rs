@@ -329,6 +329,29 @@ pub fn describe(refusal: &Refusal) -> Description {
             "existing sessions continue; install a valid license to take new seats",
         )
         .command("license add FILE"),
+        Refusal::ReadingStale { r#type, source, feature, read_at } => conflict(
+            format!(
+                "no seat of {type} can be granted: feature {feature} of source {source} has not been read {}",
+                read_at.map_or_else(|| "yet".to_owned(), |time| format!("since {time}"))
+            ),
+            "join the queue with \"queue\": true, or check the source and its agent",
+        )
+        .cli("wait for the next reading with --wait, or check the source and its agent", "source show SOURCE"),
+        Refusal::SeatTypeBound { r#type, source } => conflict(
+            format!("seat type {type} is bound to source {source}, so it cannot have licenses, borrowing or proofs"),
+            "use another seat type, or remove the binding first",
+        )
+        .command("seat unbind TYPE"),
+        Refusal::SeatTypeLicensed { r#type } => conflict(
+            format!("seat type {type} is provided by a license, so it cannot have a binding"),
+            "use another name, or remove the type's licenses first",
+        )
+        .command("license list"),
+        Refusal::FeatureBound { feature, r#type } => conflict(
+            format!("seat type {type} is already bound to feature {feature}"),
+            "use that seat type, or remove its binding first",
+        )
+        .command("seat unbind TYPE"),
         Refusal::NoSeatLeft { r#type, count, held, kept, waiting } => conflict(
             format!(
                 "no seat of {type} is available: {held} of {count} in use, {kept} reserved for others, {waiting} \

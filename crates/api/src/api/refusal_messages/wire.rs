@@ -99,6 +99,19 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::BorrowBeyondLicense { seat_type, longest_ms } => {
             Wire::BorrowBeyondLicense { r#type: truncate(seat_type), longest_ms: *longest_ms }
         }
+        Refusal::ReadingStale { seat_type, source, feature, read } => Wire::ReadingStale {
+            r#type: truncate(seat_type),
+            source: truncate(source),
+            feature: truncate(feature),
+            read_at: read.map(Into::into),
+        },
+        Refusal::SeatTypeBound { seat_type, source } => {
+            Wire::SeatTypeBound { r#type: truncate(seat_type), source: truncate(source) }
+        }
+        Refusal::SeatTypeLicensed { seat_type } => Wire::SeatTypeLicensed { r#type: truncate(seat_type) },
+        Refusal::FeatureBound { feature, seat_type } => {
+            Wire::FeatureBound { feature: truncate(feature), r#type: truncate(seat_type) }
+        }
         Refusal::ReservedBeyondCount { seat_type, asked, free, count } => {
             Wire::ReservedBeyondCount { r#type: truncate(seat_type), asked: *asked, free: *free, count: *count }
         }

@@ -145,6 +145,10 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         | Refusal::SeatIsBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }
         | Refusal::BorrowBeyondLicense { .. }
+        | Refusal::ReadingStale { .. }
+        | Refusal::SeatTypeBound { .. }
+        | Refusal::SeatTypeLicensed { .. }
+        | Refusal::FeatureBound { .. }
         | Refusal::AccountLimit { .. }
         | Refusal::ReservedBeyondCount { .. }
         | Refusal::NoSuchUserGroup { .. }

@@ -220,7 +220,8 @@ impl Days {
             return;
         }
         let counted = seats.days.range((today, Name::default())..).map(|((_, seat_type), _)| seat_type);
-        let used = seats.types.keys().chain(counted).map(|seat_type| {
+        let own = seats.types.keys().chain(counted).filter(|seat_type| !seats.bindings.is_external(seat_type));
+        let used = own.map(|seat_type| {
             let day = seats.days.get(&(today, seat_type.clone())).copied().unwrap_or_default();
             let carried = carried.get(seat_type).copied().unwrap_or_default();
             let used = SeatUse {

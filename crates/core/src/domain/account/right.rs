@@ -58,7 +58,8 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::EditSlave(_)
         | Command::ForgetSlave { .. }
         | Command::Source(SourceCommand::Forget { .. }) => Needs::Right(Right::EditPools),
-        Command::ReportUsage { .. } | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. }) => {
+        Command::ReportUsage { .. }
+        | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. }) => {
             Needs::Right(Right::ReportUsage)
         }
         Command::Conditional(conditional) => needs(state, &conditional.command),
@@ -104,9 +105,11 @@ fn needs_of_seat(state: &State, command: &SeatCommand) -> Needs {
             Some(user) => Needs::Self_(user.clone(), Right::TakeSeats),
             None => Needs::Right(Right::TakeSeats),
         },
-        SeatCommand::Release { .. } | SeatCommand::Reserve { .. } | SeatCommand::SetRules { .. } => {
-            Needs::Right(Right::ManageSeats)
-        }
+        SeatCommand::Release { .. }
+        | SeatCommand::Reserve { .. }
+        | SeatCommand::SetRules { .. }
+        | SeatCommand::Bind { .. }
+        | SeatCommand::Unbind { .. } => Needs::Right(Right::ManageSeats),
     }
 }
 

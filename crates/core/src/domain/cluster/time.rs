@@ -18,7 +18,7 @@ use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
-use crate::domain::seat::{QueueEntry, Session, cover, history, outage};
+use crate::domain::seat::{QueueEntry, Session, binding, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::source;
 use crate::domain::state::State;
@@ -88,6 +88,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
         Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
     }
     seats_back(state, back);
+    binding::time_back(state, |at| back.moment(at));
     accounting::seats::restart(state, to);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));

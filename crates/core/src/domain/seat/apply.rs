@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, cover, history, outage, proofs, queue};
+use super::{QueueEntry, Session, binding, cover, history, outage, proofs, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
 use crate::domain::rules::Rules;
@@ -48,6 +48,10 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         SeatEvent::Queued { .. }
         | SeatEvent::Reserved { .. }
         | SeatEvent::RulesSet { .. }
+        | SeatEvent::Bound { .. }
+        | SeatEvent::Unbound { .. }
+        | SeatEvent::Counted { .. }
+        | SeatEvent::CountExpired { .. }
         | SeatEvent::OutageEnded { .. } => {}
     }
     let now = state.now;
@@ -106,6 +110,7 @@ pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
         history::carry_over(state);
     }
     proofs::forget_ended(state);
+    binding::forget_former(state);
     if !state.seats.days.is_empty() {
         history::drop_old_days(Arc::make_mut(&mut state.seats), today);
     }
@@ -137,6 +142,10 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
         SeatEvent::OutageEnded { began, ended } => {
             seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
         }
+        SeatEvent::Bound { seat_type, binding } => binding::bound(seats, seat_type, binding),
+        SeatEvent::Unbound { seat_type } => binding::unbound(seats, seat_type),
+        SeatEvent::Counted { seat_type, count } => binding::counted(seats, seat_type, *count, now),
+        SeatEvent::CountExpired { seat_type } => binding::expired(seats, seat_type),
         // `evolve` handles this event, because it also changes tokens.
         SeatEvent::Extended { .. } => {}
     }
@@ -165,6 +174,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     seats.last = seats.last.max(session.id);
     seats.deadlines.insert((session.ends, session.id));
     seats.sessions.insert(session.id, Arc::new(session.clone()));
+    seats.bindings.session_started(session);
     let day = history::day_entry(seats, today, seat_type);
     if queue_entry.is_some() {
         day.served += 1;
@@ -246,6 +256,7 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     let Some(session) = seats.sessions.remove(&id) else { return };
     let seat_type = &session.seat_type;
     seats.deadlines.remove(&(session.ends, id));
+    seats.bindings.session_ended(&session);
     seats.outages.silent.remove(&id);
     if let Some(token) = session.token {
         seats.tokens.remove(&token);
@@ -282,7 +293,7 @@ fn give_up_reservation(seats: &mut Seats, session: &Session) {
     }
 }
 
-fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u64) {
+pub(super) fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u64) {
     let key = (seat_type.clone(), principal.clone());
     let reservation = seats.reservations.entry(key.clone()).or_default();
     let before = reservation.left();
@@ -297,11 +308,11 @@ fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u6
     update_ready(seats, seat_type);
 }
 
-/// Removes an unlicensed seat type once its last session and queue entry have ended.
+/// Removes a seat type that is neither licensed nor bound once its last session and queue entry have ended.
 pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
     let tally = seats.tally(seat_type);
     let unlicensed = seats.types.get(seat_type).is_some_and(|seat_type| !seat_type.licensed);
-    if unlicensed && tally.held == 0 && tally.waiting == 0 {
+    if unlicensed && tally.held == 0 && tally.waiting == 0 && !seats.bindings.types.contains_key(seat_type) {
         seats.types.remove(seat_type);
     }
 }
@@ -361,8 +372,9 @@ impl Seats {
         self.sessions.insert(session.id, session);
     }
 
-    /// Computes which queues can advance, once all chunks of a checkpoint are loaded.
+    /// Computes the tokens by host and which queues can advance, once all chunks of a checkpoint are loaded.
     pub(in crate::domain) fn finish_loading(&mut self) {
+        binding::index_sessions(self);
         let waited_for: Vec<Name> =
             self.tallies.iter().filter(|(_, tally)| tally.waiting > 0).map(|(name, _)| name.clone()).collect();
         for seat_type in &waited_for {

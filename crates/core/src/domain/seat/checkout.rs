@@ -1,6 +1,7 @@
 //! Seat checkout. Seats, workers, reservations, access lists and limits are checked in one decision, so the last seat
 //! is never granted twice.
 
+use super::binding::BoundType;
 use super::event::SeatEvent;
 use super::rules::{Principal, SeatRules};
 use super::state::Seats;
@@ -17,6 +18,7 @@ use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::time::Moment;
 
 /// A free seat: how many workers come with it, and whose reservation it uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +41,7 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
 }
 
 /// Decides a checkout that specifies no type. It gets the first type, by name, that has a free seat for this user. If
-/// there is none, the client is queued for the first type that it may wait for.
+/// there is none, the client is queued for the first type that it may wait for. Bound types must be named.
 fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
     let mut refusals = Vec::new();
     for queue in [false, true] {
@@ -47,7 +49,7 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
             break;
         }
         let request = Checkout { queue, ..request.clone() };
-        for seat_type in state.seats.types.values() {
+        for seat_type in state.seats.types.values().filter(|one| !state.seats.bindings.is_external(&one.name)) {
             match of_type(state, intent, &request, seat_type) {
                 Ok(event) => return Ok(event),
                 Err(refusal) => refusals.push(refusal),
@@ -70,7 +72,8 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     let user = &intent.actor.user;
     let who = principals(state, user);
     let rules = seats.rules_of(name);
-    if seat_type.count == 0 {
+    let is_bound = seats.bindings.types.contains_key(name);
+    if seat_type.count == 0 && !is_bound {
         return Err(Refusal::SeatTypeExpired { seat_type: name.clone(), expired: seat_type.expires });
     }
     check_hash(state, request.hash)?;
@@ -79,11 +82,11 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     if !rules.admits(&who) {
         return Err(Refusal::SeatNotAllowed { seat_type: name.clone(), user: user.clone() });
     }
-    let need = need_of(seat_type, request)?;
+    let need = if is_bound { tokens_of(request) } else { need_of(seat_type, request) }?;
     let rank = rules.rank(&who);
-    let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank);
+    let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank, state.now);
     let id = seats.last + 1;
-    let can_wait = request.queue && need.least <= seat_type.workers;
+    let can_wait = request.queue && need.least <= max_workers(seats, seat_type);
     let seat_type = name.clone();
     let user = user.clone();
     let address = request.address.clone();
@@ -198,6 +201,19 @@ fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     Ok(Need { least, most: asked.min(seat_type.workers.max(least)) })
 }
 
+/// Returns the tokens that a checkout of a bound type needs. They are never clamped, because the program would still
+/// request all of them from its server.
+fn tokens_of(request: &Checkout) -> Result<Need, Refusal> {
+    let tokens = request.workers.unwrap_or(1);
+    check_range("workers", tokens, 1, MAX_SEATS_PER_TERM)?;
+    Ok(Need { least: tokens, most: tokens })
+}
+
+/// Returns the largest number of workers that a client can wait for.
+pub(super) fn max_workers(seats: &Seats, seat_type: &SeatType) -> u64 {
+    seats.bindings.types.get(&seat_type.name).map_or(seat_type.workers, BoundType::max_tokens)
+}
+
 /// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
 fn allocate_behind_queue(
     seats: &Seats,
@@ -205,8 +221,9 @@ fn allocate_behind_queue(
     who: &[Principal],
     need: Need,
     rank: u8,
+    now: Moment,
 ) -> Result<Allocation, Refusal> {
-    let allocation = allocate(seats, seat_type, who, need)?;
+    let allocation = allocate(seats, seat_type, who, need, now)?;
     let first = match &allocation.reservation {
         Some(principal) => seats
             .reservation_queues
@@ -231,15 +248,16 @@ pub(super) fn allocate(
     seat_type: &SeatType,
     who: &[Principal],
     need: Need,
+    now: Moment,
 ) -> Result<Allocation, Refusal> {
+    if let Some(bound) = seats.bindings.types.get(&seat_type.name) {
+        return allocate_tokens(seats, seat_type, bound, who, need.least.max(1), now);
+    }
     let tally = seats.tally(&seat_type.name);
     if tally.held >= seat_type.count {
         return Err(no_seat(seats, seat_type));
     }
-    let kept = who.iter().find(|principal| {
-        let key = (seat_type.name.clone(), (*principal).clone());
-        seats.reservations.get(&key).is_some_and(|reservation| reservation.left() > 0)
-    });
+    let kept = reservation_of(seats, seat_type, who);
     if kept.is_none() && seat_type.count - tally.held <= tally.held_back {
         return Err(no_seat(seats, seat_type));
     }
@@ -255,13 +273,48 @@ pub(super) fn allocate(
     Ok(Allocation { workers: need.most.min(free), reservation: kept.cloned() })
 }
 
+/// Like [`allocate`], for a bound type. Each reserved seat sets one token aside.
+fn allocate_tokens(
+    seats: &Seats,
+    seat_type: &SeatType,
+    bound: &BoundType,
+    who: &[Principal],
+    tokens: u64,
+    now: Moment,
+) -> Result<Allocation, Refusal> {
+    bound.current(now).ok_or_else(|| bound.stale(&seat_type.name))?;
+    let tally = seats.tally(&seat_type.name);
+    let kept = reservation_of(seats, seat_type, who);
+    let unused = bound.free(tally.workers, now);
+    let free = unused.min(unused.saturating_sub(tally.held_back) + u64::from(kept.is_some()));
+    if tokens <= free {
+        Ok(Allocation { workers: tokens, reservation: kept.cloned() })
+    } else if tokens == 1 {
+        Err(no_seat(seats, seat_type))
+    } else {
+        let workers = seat_type.workers.saturating_sub(bound.binding.spare);
+        Err(Refusal::NoWorkersLeft { seat_type: seat_type.name.clone(), asked: tokens, free, workers })
+    }
+}
+
+/// Returns the first of these principals that has a reserved seat left.
+fn reservation_of<'a>(seats: &Seats, seat_type: &SeatType, who: &'a [Principal]) -> Option<&'a Principal> {
+    who.iter().find(|principal| {
+        let key = (seat_type.name.clone(), (*principal).clone());
+        seats.reservations.get(&key).is_some_and(|reservation| reservation.left() > 0)
+    })
+}
+
 fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
     let tally = seats.tally(&seat_type.name);
+    let (held, spare) = seats.bindings.types.get(&seat_type.name).map_or((tally.held, 0), |bound| {
+        (tally.workers.saturating_add(bound.count.map_or(0, |count| count.outside)), bound.binding.spare)
+    });
     Refusal::NoSeatLeft {
         seat_type: seat_type.name.clone(),
         count: seat_type.count,
-        held: tally.held,
-        kept: tally.held_back,
+        held,
+        kept: tally.held_back + spare,
         waiting: tally.waiting,
     }
 }

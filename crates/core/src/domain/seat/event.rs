@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::binding::{Binding, Count};
 use super::rules::{Principal, SeatRules};
 use super::{QueueEntry, Session};
 use crate::domain::name::{Hash, Name};
@@ -99,4 +100,12 @@ pub enum SeatEvent {
         /// The id at which to continue, or `None` if all leases have been extended.
         next: Option<u64>,
     },
+    /// A type was bound to a feature, or its binding changed. This and all later variants exist since rules version 8.
+    Bound { seat_type: Name, binding: Binding },
+    /// A type's binding was removed.
+    Unbound { seat_type: Name },
+    /// The feature of a bound type was read.
+    Counted { seat_type: Name, count: Count },
+    /// The last reading of a bound type became stale.
+    CountExpired { seat_type: Name },
 }

@@ -33,7 +33,7 @@ pub struct SeatDay {
     pub served: u64,
     /// Checkouts that left the queue without a seat, or whose queue entry expired.
     pub unserved: u64,
-    /// Refused: no seat was free, or a license allowed no more users at once.
+    /// Refused: no seat was known to be free, or a license allowed no more users at once.
     pub no_seats: u64,
     /// Refused: too few workers were free.
     pub no_workers: u64,
@@ -99,7 +99,8 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
     }
     let counts = Entitlement::today(state).seats();
     for (key, day) in state.seats.days.clone().range((state.calendar.today, Name::default())..) {
-        let count = counts.get(&key.1).copied().unwrap_or(0);
+        let count =
+            if state.seats.bindings.is_external(&key.1) { day.count } else { counts.get(&key.1).copied().unwrap_or(0) };
         Arc::make_mut(&mut state.seats).days.insert(key.clone(), SeatDay { count, ..*day });
     }
 }
@@ -144,9 +145,9 @@ type Counter = fn(&mut SeatDay) -> &mut u64;
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals are not about how many seats there are")]
 fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
     let found: (&Name, Counter) = match refusal {
-        Refusal::NoSeatLeft { seat_type, .. } | Refusal::ConcurrentUsers { seat_type, .. } => {
-            (seat_type, |day| &mut day.no_seats)
-        }
+        Refusal::NoSeatLeft { seat_type, .. }
+        | Refusal::ConcurrentUsers { seat_type, .. }
+        | Refusal::ReadingStale { seat_type, .. } => (seat_type, |day| &mut day.no_seats),
         Refusal::NoWorkersLeft { seat_type, .. } => (seat_type, |day| &mut day.no_workers),
         Refusal::SeatTypeExpired { seat_type, .. } => (seat_type, |day| &mut day.expired),
         Refusal::SeatNotAllowed { seat_type, .. }

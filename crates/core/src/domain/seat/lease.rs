@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
-use super::{QueueEntry, Session, cover, outage, proofs};
+use super::{QueueEntry, Session, binding, cover, outage, proofs};
 use crate::domain::account::seat_token;
 use crate::domain::account::user::Actor;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
@@ -122,6 +122,7 @@ pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<Sea
 pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_ms: u64) -> Result<SeatEvent, Refusal> {
     let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
     let seat_type = &session.seat_type;
+    binding::check_not_bound(state, seat_type)?;
     let rules = state.seats.rules_of(seat_type);
     let borrowed = state.seats.tally(seat_type).borrowed + proofs::without_seat(state, seat_type);
     if !session.borrowed && borrowed >= rules.borrow_seats {

@@ -4,6 +4,7 @@
 //! may wait in a queue. No function here loops over all sessions, because every query uses an index.
 
 mod apply;
+pub mod binding;
 mod checkout;
 pub mod cover;
 pub mod event;
@@ -17,6 +18,7 @@ pub mod state;
 pub mod types;
 
 pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
+use binding::Binding;
 pub(super) use lease::due;
 pub use lease::own_session;
 pub(super) use queue::grants;
@@ -27,6 +29,7 @@ use super::command::{CommandKind, Intent};
 use super::event::Event;
 use super::name::{Hash, Name, Set};
 use super::refusal::Refusal;
+use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, Stamp};
 
@@ -117,6 +120,10 @@ pub enum SeatCommand {
     },
     /// Changes the rules of a type. Absent fields are left unchanged.
     SetRules { seat_type: Name, changes: Box<ChangeSeatRules> },
+    /// Binds a type to a feature of a source, or changes its binding. Requires rules version 8 or later.
+    Bind { seat_type: Name, binding: Binding },
+    /// Removes a type's binding. Its sessions continue. Requires rules version 8 or later.
+    Unbind { seat_type: Name },
 }
 
 impl SeatCommand {
@@ -132,6 +139,8 @@ impl SeatCommand {
             SeatCommand::Borrow { .. } => CommandKind::BorrowSeat,
             SeatCommand::Reserve { .. } => CommandKind::ReserveSeats,
             SeatCommand::SetRules { .. } => CommandKind::SetSeatRules,
+            SeatCommand::Bind { .. } => CommandKind::BindSeats,
+            SeatCommand::Unbind { .. } => CommandKind::UnbindSeats,
         }
     }
 }
@@ -223,6 +232,11 @@ pub(super) fn decide(
             return rules::reserve(state, seat_type, principal, *seats);
         }
         SeatCommand::SetRules { seat_type, changes } => return rules::change(state, seat_type, changes),
+        SeatCommand::Bind { .. } | SeatCommand::Unbind { .. } if !state.rules.has_seat_bindings() => {
+            return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
+        }
+        SeatCommand::Bind { seat_type, binding } => return binding::bind(state, seat_type, binding),
+        SeatCommand::Unbind { seat_type } => return binding::unbind(state, seat_type),
     };
     Ok(vec![Event::Seat(event)])
 }

@@ -33,8 +33,8 @@ pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatE
     let definition = seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0)?;
     let candidate = candidates(seats, seat_type).into_iter().find_map(|id| {
         let entry = seats.queue_entries.get(&id)?;
-        let hopeless = entry.need.least > definition.workers;
-        let allocation = checkout::allocate(seats, definition, &entry.principals, entry.need).ok();
+        let hopeless = entry.need.least > checkout::max_workers(seats, definition);
+        let allocation = checkout::allocate(seats, definition, &entry.principals, entry.need, now).ok();
         (hopeless || allocation.is_some()).then_some((entry, allocation))
     });
     let (entry, allocation) = candidate?;

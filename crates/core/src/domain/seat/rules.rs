@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::any_of;
 use super::event::SeatEvent;
+use super::{MAX_SEATS_PER_TERM, any_of, binding};
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range};
 use crate::domain::refusal::Refusal;
@@ -176,6 +176,9 @@ pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules)
         borrow_ms: changes.borrow_ms.unwrap_or(now.borrow_ms),
     };
     check(&rules)?;
+    if rules.borrow_seats > now.borrow_seats {
+        binding::check_not_bound(state, seat_type)?;
+    }
     let event = SeatEvent::RulesSet { seat_type: seat_type.clone(), rules: Box::new(rules.clone()) };
     Ok(if rules == *now { vec![] } else { vec![Event::Seat(event)] })
 }
@@ -222,7 +225,9 @@ pub(super) fn reserve(
     }
     let others: u64 =
         state.seats.reservations_of(seat_type).filter(|(of, _)| *of != principal).map(|(_, kept)| kept.seats).sum();
-    let free = definition.count.saturating_sub(others);
+    // The size of a bound type is unknown until its first reading.
+    let is_unread = state.seats.bindings.types.get(seat_type).is_some_and(|bound| bound.count.is_none());
+    let free = if is_unread { MAX_SEATS_PER_TERM } else { definition.count }.saturating_sub(others);
     if seats > before && seats > free {
         return Err(Refusal::ReservedBeyondCount {
             seat_type: seat_type.clone(),

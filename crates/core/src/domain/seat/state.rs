@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::binding::Bindings;
 use super::cover::Covers;
 use super::history::SeatDay;
 use super::outage::Outages;
@@ -49,7 +50,7 @@ impl Reservation {
     }
 }
 
-/// The state of all seats. Empty until a license that grants seats is installed.
+/// The state of all seats. Empty until a seat type is licensed or bound.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Seats {
     /// The last id given to a session or queue entry.
@@ -73,6 +74,8 @@ pub struct Seats {
     /// The licenses that cover each session.
     pub covers: Covers,
     pub outages: Outages,
+    /// The types whose seats belong to other license servers.
+    pub bindings: Bindings,
 
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
     /// above.

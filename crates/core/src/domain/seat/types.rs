@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, apply};
+use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, apply, binding};
 use crate::domain::license::validity::sum_now;
 use crate::domain::license::{License, LicenseStatus, SeatGrant};
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, check_name, check_range, check_text};
@@ -32,8 +32,8 @@ pub struct SeatType {
     pub audit_threshold_bytes: u64,
     /// The latest expiry among the type's licenses.
     pub expires: Moment,
-    /// True if an installed license grants this type. Otherwise, the type is removed with its last session and queue
-    /// entry.
+    /// True if an installed license grants this type. Otherwise, unless it is bound, the type is removed with its last
+    /// session and queue entry.
     pub licensed: bool,
 }
 
@@ -52,6 +52,7 @@ pub(in crate::domain) fn check(state: &State, grant: &SeatGrant) -> Result<(), R
     check_text("description", &grant.description, 2 * MAX_NAME_CHARS)?;
     check_range("seats", grant.count, 1, MAX_SEATS_PER_TERM)?;
     check_range("workers", grant.workers, 0, MAX_SEATS_PER_TERM)?;
+    binding::check_not_bound(state, &grant.seat_type)?;
     let types = &state.seats.types;
     if !types.contains_key(&grant.seat_type) && types.len() >= MAX_SEAT_TYPES {
         return Err(Refusal::TooMany { what: "seat types".into(), limit: MAX_SEAT_TYPES as u64 });
@@ -98,6 +99,7 @@ fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
     match computed {
         Some(definition) => {
             seats.types.insert(seat_type.clone(), definition);
+            seats.bindings.former.remove(seat_type);
         }
         None => {
             if let Some(definition) = seats.types.get_mut(seat_type) {

@@ -152,7 +152,12 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
             format!("Reserved {seats} of {seat_type} for {principal}")
         }
         SeatEvent::RulesSet { seat_type, rules } => format!("RulesSet for {seat_type}: {rules:?}"),
-        SeatEvent::OutageEnded { .. } | SeatEvent::Extended { .. } => format!("{event:?}"),
+        SeatEvent::OutageEnded { .. }
+        | SeatEvent::Extended { .. }
+        | SeatEvent::Bound { .. }
+        | SeatEvent::Unbound { .. }
+        | SeatEvent::Counted { .. }
+        | SeatEvent::CountExpired { .. } => format!("{event:?}"),
     }
 }
 

@@ -60,6 +60,29 @@ impl NewReservation {
     }
 }
 
+/// A request to bind a seat type to a feature of another license server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct NewSeatBinding {
+    /// The name of the source. It need not have been read yet.
+    pub source: String,
+    /// The name of the feature, as the source lists it.
+    pub feature: String,
+    /// Number of seats that the queue leaves free for holders outside it; defaults to 0.
+    #[serde(default)]
+    pub spare: u64,
+}
+
+impl NewSeatBinding {
+    /// Creates the request body, without spare seats.
+    #[must_use]
+    pub fn new(source: impl Into<String>, feature: impl Into<String>) -> NewSeatBinding {
+        NewSeatBinding { source: source.into(), feature: feature.into(), spare: 0 }
+    }
+}
+
 /// A request to check out a seat and its workers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]

@@ -271,7 +271,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Nodes],
         ),
         Refusal::NoSuchSeatType { .. } => because(
-            "A seat type exists only if a license provides it.",
+            "A seat type exists only if a license provides it or it is bound to a source.",
             ["if a license for that seat type had been installed.".to_owned()],
             [SeatTypes],
         ),
@@ -279,6 +279,26 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             "Only valid licenses signed with a trusted key provide seats.",
             [format!("if a license for {seat_type} had been valid.")],
             [Seats(seat_type.clone(), Whose::All)],
+        ),
+        Refusal::ReadingStale { seat_type, source, feature, .. } => because(
+            "A bound seat type grants seats only while its feature has a recent reading.",
+            [format!("if an agent had read feature {feature} of source {source} within its last three intervals.")],
+            [Seats(seat_type.clone(), Whose::All)],
+        ),
+        Refusal::SeatTypeBound { seat_type, source } => because(
+            "The seats of a bound type belong to another license server, so they have no licenses, borrowing or proofs.",
+            [format!("if {seat_type} had not been bound to source {source}.")],
+            [SeatTypes],
+        ),
+        Refusal::SeatTypeLicensed { seat_type } => because(
+            "A seat type is either licensed or bound, but not both.",
+            [format!("if no installed license had provided {seat_type}.")],
+            [SeatTypes],
+        ),
+        Refusal::FeatureBound { feature, seat_type } => because(
+            "Only one seat type can be bound to a feature.",
+            [format!("if {seat_type} had not been bound to {feature}.")],
+            [SeatTypes],
         ),
         Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
             no_seat(seat_type, actor, [*count, *held, *kept, *waiting])

@@ -81,6 +81,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         }
         Kind::ReserveSeats => "A reserved seat is available only to the user or group it is reserved for.",
         Kind::SetSeatRules => "Changing a seat type's access rules and limits requires the `manage_seats` right.",
+        Kind::BindSeats | Kind::UnbindSeats => "Changing a seat type's binding requires the `manage_seats` right.",
         Kind::GrantSeats => "Free seats go to queued clients by priority, then in order of arrival.",
         Kind::ExtendSeats => "Leases are extended after an outage, so that sessions and queue entries survive it.",
         Kind::ExpireSeats => "A session or queue entry ends when its lease expires.",

@@ -163,6 +163,12 @@ impl Watch<'_> {
             Event::Seat(SeatEvent::RulesSet { seat_type, .. }) if about.seat_type(seat_type) => {
                 format!("{actor} changed the rules for seat type {seat_type}")
             }
+            Event::Seat(SeatEvent::Bound { seat_type, binding }) if about.seat_type(seat_type) => {
+                format!("{actor} bound seat type {seat_type} to {} on {}", binding.feature, binding.source)
+            }
+            Event::Seat(SeatEvent::Unbound { seat_type }) if about.seat_type(seat_type) => {
+                format!("{actor} unbound seat type {seat_type}")
+            }
             Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if about.seat_type(seat_type) => {
                 format!("{actor} reserved {seats} seats of {seat_type} for {principal}")
             }

@@ -78,7 +78,12 @@ pub(super) fn of_event(event: &Event) -> Vec<Subject> {
         Event::Seat(SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. })
         | Event::Job(JobEvent::Closing { session: id, .. }) => vec![Subject::Seat(*id)],
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.iter().copied().map(Subject::Seat).collect(),
-        Event::Seat(SeatEvent::Reserved { seat_type, .. } | SeatEvent::RulesSet { seat_type, .. }) => {
+        Event::Seat(
+            SeatEvent::Reserved { seat_type, .. }
+            | SeatEvent::RulesSet { seat_type, .. }
+            | SeatEvent::Bound { seat_type, .. }
+            | SeatEvent::Unbound { seat_type },
+        ) => {
             vec![seats(seat_type)]
         }
         Event::Job(JobEvent::Asked { job }) => vec![Subject::Jobs(job.seat_type.clone())],

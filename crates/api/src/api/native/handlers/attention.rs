@@ -11,7 +11,7 @@ use quartermaster_core::projection::messages::{self, Category, MessageView};
 use quartermaster_replica::Zone;
 use quartermaster_types::quantity::counted;
 
-use super::{Call, Result, cluster, forecast, source_attention, token_attention};
+use super::{Call, Result, cluster, forecast, seat_binding, source_attention, token_attention};
 use crate::api::native::as_of;
 use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::response::Response;
@@ -49,6 +49,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     if has_leader {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
+        items.extend(seat_binding::attention(state, MAX_PER_KIND));
     }
     items.extend(source_attention::items(state, has_leader, MAX_PER_KIND));
     items.extend(token_attention::items(state, call.caller(), MAX_PER_KIND));

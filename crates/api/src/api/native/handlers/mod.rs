@@ -19,6 +19,7 @@ pub(super) mod pool;
 pub(super) mod renewal;
 pub(super) mod replay;
 pub(super) mod seat;
+pub(super) mod seat_binding;
 pub(super) mod seat_proof;
 pub(super) mod session;
 pub(super) mod settings;

@@ -16,7 +16,7 @@ use quartermaster_core::projection::statement::Period;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, missing, session};
+use super::{Call, Result, bad_body, date, missing, seat_binding, session};
 use crate::api::condition::etag;
 use crate::api::native::journal_view::seat::rules;
 use crate::api::native::schema;
@@ -57,7 +57,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         product: kind.name.to_string(),
         description: kind.description.to_string(),
         count: kind.count,
-        used: tally.held,
+        used: view.used,
         free: view.free,
         kept: tally.held_back,
         borrowed: tally.borrowed,
@@ -72,6 +72,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         audited: kind.audited,
         audit_threshold_bytes: kind.audit_threshold_bytes,
         expires: kind.expires.unless_never(),
+        binding: view.bound.map(|bound| seat_binding::shown(bound, state.now)),
         rules: None,
         reservations: None,
         etag: etag(state, Object::SeatType(&kind.name)),
@@ -82,7 +83,7 @@ fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
     seats::of_type(state, name).ok_or_else(|| missing("seat type", name))
 }
 
-fn one(state: &State, name: &str) -> Result {
+pub(super) fn one(state: &State, name: &str) -> Result {
     let view = known(state, name)?;
     let mut converted = kind(state, &view);
     converted.rules = Some(rules(&state.seats.rules_of(name)));

@@ -32,6 +32,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     }
     let state = &call.view().state;
     let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;
+    seat::binding::check_not_bound(state, &session.seat_type).map_err(ApiError::Refused)?;
     let signer = signer(&call.cx, state.now.seconds())?;
     let basis = cover::basis(state, session);
     let statement = serde_json::to_string(&statement(state, session, nonce, &basis)).map_err(failed)?;

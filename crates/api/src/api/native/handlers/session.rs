@@ -84,6 +84,7 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
             position: None,
             estimate_ms: None,
             unlicensed_seats: unlicensed(state, &session.seat_type),
+            stale_source: None,
         },
         SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
             seat: entry.id,
@@ -103,11 +104,20 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
             position: Some(*position),
             estimate_ms: *estimate_ms,
             unlicensed_seats: None,
+            stale_source: stale_source(state, &entry.seat_type),
         },
     }
 }
 
+fn stale_source(state: &State, seat_type: &Name) -> Option<String> {
+    let bound = state.seats.bindings.types.get(seat_type)?;
+    bound.current(state.now).is_none().then(|| bound.binding.source.to_string())
+}
+
 fn unlicensed(state: &State, seat_type: &Name) -> Option<u64> {
+    if state.seats.bindings.is_external(seat_type) {
+        return None;
+    }
     let licensed = state.seats.types.get(seat_type).map_or(0, |kind| kind.count);
     state.seats.tally(seat_type).held.checked_sub(licensed).filter(|seats| *seats > 0)
 }
@@ -385,7 +395,9 @@ fn count(head: &Head, seat_type: &str, result: &'static str, reason: &'static st
 /// Counts a failed checkout. Only existing seat types get their own series, because clients can send any name.
 fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &ApiError) {
     let (result, reason) = match error {
-        ApiError::Refused(Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. }) => ("denied", "no_seats"),
+        ApiError::Refused(
+            Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. } | Refusal::ReadingStale { .. },
+        ) => ("denied", "no_seats"),
         ApiError::Refused(Refusal::NoWorkersLeft { .. }) => ("denied", "no_workers"),
         ApiError::Refused(Refusal::SeatTypeExpired { .. }) => ("denied", "expired"),
         ApiError::Refused(Refusal::NoSuchSeatType { .. }) => ("denied", "unknown_product"),

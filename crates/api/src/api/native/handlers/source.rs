@@ -22,7 +22,7 @@ use quartermaster_core::projection::sources::{current, expiries, meter_named, st
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, done, missing, source_verdict};
+use super::{Call, Result, bad_body, date, done, missing, seat_binding, source_verdict};
 use crate::api::native::schema::{self, SourceKind, SourceProblem};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
@@ -62,9 +62,11 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         values: values.collect(),
         problem: report.problem.map_or("", SourceProblem::as_str).into(),
     };
-    let command = match verdict {
-        Some(verdict) => SourceCommand::Assess { source, description, reading, verdict: Arc::new(verdict) },
-        None => SourceCommand::Report { source, description, reading },
+    let holders = report.holders.and_then(|holders| seat_binding::holders(state, &source, holders));
+    let command = match (holders, verdict.map(Arc::new)) {
+        (Some(holders), verdict) => SourceCommand::Count { source, description, reading, verdict, holders },
+        (None, Some(verdict)) => SourceCommand::Assess { source, description, reading, verdict },
+        (None, None) => SourceCommand::Report { source, description, reading },
     };
     call.submit(Command::Source(command), &body).await.map(|_| done())
 }

@@ -49,6 +49,21 @@ pub(super) fn event(event: SeatEvent) -> Event {
         SeatEvent::RulesSet { seat_type, rules } => {
             Event::SeatRulesSet { r#type: seat_type.into(), rules: self::rules(&rules) }
         }
+        SeatEvent::Bound { seat_type, binding } => Event::SeatTypeBound {
+            r#type: seat_type.into(),
+            source: binding.source.into(),
+            feature: binding.feature.into(),
+            spare: binding.spare,
+        },
+        SeatEvent::Unbound { seat_type } => Event::SeatTypeUnbound { r#type: seat_type.into() },
+        SeatEvent::Counted { seat_type, count } => Event::SeatsCounted {
+            r#type: seat_type.into(),
+            issued: count.issued,
+            outside: count.outside,
+            unmatched: count.unmatched,
+            until: count.until.into(),
+        },
+        SeatEvent::CountExpired { seat_type } => Event::SeatCountExpired { r#type: seat_type.into() },
     }
 }
 

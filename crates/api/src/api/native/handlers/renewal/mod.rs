@@ -52,7 +52,9 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 
     let seats = demand::seat_days(state, period);
     let measured = SeatDays::new(state, period);
-    let types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
+    let mut types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
+    // The queue sees only a part of the demand for a bound type. All of it is shown with the source's licenses.
+    types.retain(|name| !state.seats.bindings.is_external(name));
     let levels = types.iter().map(|name| (name.clone(), measured.levels(name))).collect();
     let past = Past { state, period, stacks: demand::stacks(state, period), seats, levels };
     let mut gaps = Gaps::new(state, period);

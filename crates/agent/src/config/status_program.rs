@@ -1,0 +1,76 @@
+//! Settings for a source that is read by running a status program, such as `lmstat`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quartermaster_core::domain::seat::binding::{DEFAULT_INTERVAL_MS, MAX_INTERVAL_MS, MIN_INTERVAL_MS};
+use quartermaster_types::api::SourceKind;
+
+use super::glob::Glob;
+use super::source::SourceSettings;
+
+/// Default time limit of a status program, in milliseconds.
+const DEFAULT_TIMEOUT_MS: u64 = 25_000;
+/// Maximum number of patterns in `features`, which is also the maximum number of meters of a source.
+const MAX_PATTERNS: usize = 1_000;
+
+/// A validated status program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ProgramConfig {
+    pub(crate) path: PathBuf,
+    /// The arguments that make the program print the current usage.
+    pub(crate) usage_args: Vec<String>,
+    /// The arguments that make it print expiry dates, if that takes a separate run.
+    pub(crate) expiry_args: Option<Vec<String>>,
+    /// The patterns of the features to report, each with its text. If there are none, all features are reported.
+    pub(crate) features: Vec<(String, Glob)>,
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+}
+
+impl ProgramConfig {
+    pub(super) fn decide(settings: &SourceSettings) -> Result<ProgramConfig, String> {
+        let path = settings.program.clone().filter(|path| path.is_absolute());
+        let path =
+            path.ok_or("program must be the absolute path of the status program, such as /opt/flexnet/lmutil")?;
+        let (usage_args, expiry_args) = match settings.kind {
+            SourceKind::Flexnet => (arguments(settings, "lmstat", "-a")?, Some(arguments(settings, "lmstat", "-i")?)),
+            SourceKind::Rlm => (arguments(settings, "rlmstat", "-a")?, None),
+            _ if settings.server.is_some() => return Err("server does not apply to kind command; use args".to_owned()),
+            _ => (settings.args.clone().unwrap_or_default(), None),
+        };
+        if settings.features.as_ref().is_some_and(|all| !(1..=MAX_PATTERNS).contains(&all.len())) {
+            return Err(format!("features must have 1 to {MAX_PATTERNS} names or patterns"));
+        }
+        let pattern = |text: &String| Ok((text.clone(), Glob::parse(text).map_err(|why| format!("features: {why}"))?));
+        Ok(ProgramConfig {
+            path,
+            usage_args,
+            expiry_args,
+            features: settings.features.iter().flatten().map(pattern).collect::<Result<_, String>>()?,
+            interval: time("interval_ms", settings.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS))?,
+            timeout: time("timeout_ms", settings.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS))?,
+        })
+    }
+}
+
+/// Returns the arguments for a vendor's tool, which is either a subcommand of `lmutil` or `rlmutil`, or a link to that
+/// program with the tool's name.
+fn arguments(settings: &SourceSettings, tool: &str, option: &str) -> Result<Vec<String>, String> {
+    if settings.args.is_some() {
+        return Err("args only applies to kind command".to_owned());
+    }
+    let is_valid = |server: &&str| !server.trim().is_empty() && !server.starts_with('-') && !server.contains('\0');
+    let server = settings.server.as_deref().filter(is_valid);
+    let server = server.ok_or("server must be PORT@HOST or the path of a license file, such as 27000@licenses")?;
+    let is_tool = settings.program.as_ref().is_some_and(|path| path.ends_with(tool));
+    Ok([tool, option, "-c", server].into_iter().skip(usize::from(is_tool)).map(str::to_owned).collect())
+}
+
+fn time(key: &str, ms: u64) -> Result<Duration, String> {
+    if (MIN_INTERVAL_MS..=MAX_INTERVAL_MS).contains(&ms) {
+        Ok(Duration::from_millis(ms))
+    } else {
+        Err(format!("{key} must be between {MIN_INTERVAL_MS} and {MAX_INTERVAL_MS}"))
+    }
+}

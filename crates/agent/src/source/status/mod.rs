@@ -1,0 +1,191 @@
+//! Reads a license server by running a status program. Only the names of features and hosts are taken from its output;
+//! the names of users are not.
+
+pub mod flexnet;
+mod json;
+pub mod output;
+pub mod rlm;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
+use quartermaster_core::domain::seat::binding::{MAX_HOSTS_PER_READING, UNIT};
+use quartermaster_types::api::{SourceHolders, SourceKind, SourceLicense, SourceProblem, Timestamp};
+use quartermaster_types::duration::millis;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use self::output::{Expiries, Feature, Status};
+use super::fields::{meter, tidy};
+use super::found::Found;
+use crate::config::status_program::ProgramConfig;
+use crate::http::Failed;
+use crate::program::{self, RunError};
+
+/// Maximum size of a program's output. `lmstat` prints about 100 bytes for each holder.
+const MAX_OUTPUT_BYTES: usize = 16 << 20;
+/// Time for which expiry dates are reused while the numbers of seats stay the same.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Like [`EXPIRY_INTERVAL`], after the dates could not be read.
+const EXPIRY_RETRY: Duration = Duration::from_secs(300);
+
+/// A status program, and the expiry dates that it printed last.
+#[derive(Debug)]
+pub(super) struct StatusProgram {
+    kind: SourceKind,
+    pub(super) config: ProgramConfig,
+    dates: Mutex<Dates>,
+}
+
+#[derive(Debug, Default)]
+struct Dates {
+    by_feature: BTreeMap<String, Expiries>,
+    /// The features' numbers of seats when the dates were read. A change means that a license was installed.
+    issued: Vec<Option<u64>>,
+    next_read: Option<Instant>,
+}
+
+impl StatusProgram {
+    pub(super) fn new(kind: SourceKind, config: ProgramConfig) -> StatusProgram {
+        StatusProgram { kind, config, dates: Mutex::default() }
+    }
+
+    /// Runs the program. A license expires at the end of its last day in `zone`.
+    pub(super) async fn read(&self, zone: &TimeZone) -> Result<Found, Failed> {
+        let mut found = Found::default();
+        let Status { mut features, outage } = self.usage().await?;
+        let patterns = &self.config.features;
+        features.retain(|name, _| patterns.is_empty() || patterns.iter().any(|one| one.1.matches(name.as_bytes())));
+        let missing = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
+        // Reporting only the rest would remove the other features from the cluster, along with their history.
+        if let Some(line) = outage.filter(|_| patterns.is_empty() || missing.is_some()) {
+            let failed = Failed::new(SourceProblem::Error, format!("a part of the server is down: {}", tidy(&line)));
+            return Err(failed.hint("start it, or set features to those of the other parts"));
+        }
+        if let Some((pattern, _)) = missing {
+            let why = format!("no feature matches `{pattern}`");
+            if features.is_empty() {
+                return Err(Failed::new(SourceProblem::Unreadable, why));
+            }
+            found.note(&why);
+        }
+        self.add_dates(&mut features).await;
+        describe(&mut found, &features, zone);
+        found.holders = Some(holders(&mut found, features, self.config.interval));
+        Ok(found)
+    }
+
+    async fn usage(&self) -> Result<Status, Failed> {
+        let (exit, text) = self.run(&self.config.usage_args).await?;
+        let path = self.config.path.display();
+        // The vendors' exit codes are unreliable in both directions, but a program that was killed did not finish.
+        let parsed = match self.kind {
+            SourceKind::Flexnet if exit.code().is_some() => flexnet::parse(&text),
+            SourceKind::Rlm if exit.code().is_some() => rlm::parse(&text),
+            _ if exit.success() => json::parse(&text),
+            _ => return Err(Failed::new(SourceProblem::Error, format!("{path} failed ({exit})"))),
+        };
+        parsed.map_err(|why| {
+            let problem = if why.starts_with("Error") { SourceProblem::Unreachable } else { SourceProblem::Unreadable };
+            let exit = if exit.success() { String::new() } else { format!(" ({exit})") };
+            Failed::new(problem, format!("{path}{exit}: {}", tidy(&why)))
+        })
+    }
+
+    async fn run(&self, args: &[String]) -> Result<(ExitStatus, String), Failed> {
+        let mut command = Command::new(&self.config.path);
+        command.args(args).stdin(Stdio::null()).env("LANG", "C").env("LC_ALL", "C");
+        let ran = program::run(&mut command, self.config.timeout, Some(MAX_OUTPUT_BYTES)).await;
+        let (exit, output) = ran.map_err(|error| match &error {
+            RunError::Timeout(..) => Failed::new(SourceProblem::Timeout, error.to_string()),
+            RunError::TooLarge(..) => Failed::new(SourceProblem::TooLarge, error.to_string()),
+            RunError::Start(_, cause) if cause.kind() == ErrorKind::NotFound && self.config.path.exists() => {
+                Failed::new(SourceProblem::Error, error.to_string()).hint(
+                    "the file exists, so its interpreter is missing; lmutil often needs /lib64/ld-lsb-x86-64.so.3",
+                )
+            }
+            RunError::Start(..) | RunError::Wait(..) => Failed::new(SourceProblem::Error, error.to_string()),
+        })?;
+        Ok((exit, String::from_utf8_lossy(&output).into_owned()))
+    }
+
+    /// Adds the expiry dates if they take a separate run. If that fails, the previous dates are used.
+    async fn add_dates(&self, features: &mut BTreeMap<String, Feature>) {
+        let Some(args) = &self.config.expiry_args else { return };
+        let issued: Vec<Option<u64>> = features.values().map(|feature| feature.issued).collect();
+        let mut dates = self.dates.lock().await;
+        if dates.issued != issued || dates.next_read.is_none_or(|next| next <= Instant::now()) {
+            let output = self.run(args).await.map_err(|failed| failed.why);
+            let pause = match output.and_then(|(_, text)| flexnet::parse_expiries(&text)) {
+                Ok(by_feature) => {
+                    dates.by_feature = by_feature;
+                    EXPIRY_INTERVAL
+                }
+                Err(why) => {
+                    tracing::warn!(why, command = args.join(" "), "cannot read the expiry dates");
+                    EXPIRY_RETRY
+                }
+            };
+            (dates.issued, dates.next_read) = (issued, Some(Instant::now() + pause));
+        }
+        for (name, feature) in features {
+            feature.expiries = dates.by_feature.get(name).cloned().unwrap_or_default();
+        }
+    }
+}
+
+/// Adds a meter for each feature, and a license for each of its expiry dates.
+fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &TimeZone) {
+    for (name, feature) in features.iter().filter(|(name, _)| !tidy(name).is_empty()) {
+        found.meters.push(meter(name, UNIT, feature.issued, feature.used));
+        let license = |id: String, kind: &str, expires, amount| SourceLicense {
+            id: tidy(&id),
+            label: tidy(name),
+            kind: kind.to_owned(),
+            starts: None,
+            expires,
+            meter: tidy(name),
+            amount,
+            unit: UNIT.to_owned(),
+        };
+        found.licenses.extend(feature.expiries.iter().map(|(last_day, seats)| match last_day {
+            Some(day) => license(format!("{name} {day}"), "term", end_of(*day, zone), *seats),
+            None => license(format!("{name} permanent"), "permanent", None, *seats),
+        }));
+        // Without a license, the source would appear to be unlicensed.
+        if feature.expiries.is_empty() && feature.used.is_some() {
+            found.licenses.push(license(name.clone(), "expiry unknown", None, feature.issued));
+        }
+    }
+    if let Some((name, _)) = features.iter().find(|(_, feature)| feature.used.is_none()) {
+        found.note(&format!("the server reports an error instead of the usage of some features, such as {name}"));
+    }
+}
+
+fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
+    let end = day.tomorrow().ok()?.to_zoned(zone.clone()).ok()?.timestamp();
+    Some(Timestamp::from_millis(u64::try_from(end.as_millisecond()).unwrap_or(0)))
+}
+
+/// Returns as many holders as the cluster accepts. The others count as outside the queue.
+fn holders(found: &mut Found, features: BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
+    let mut all = features.into_iter().flat_map(|(name, feature)| {
+        let valid = feature.hosts.into_iter().filter(|(host, _)| check_text("host", host, MAX_NAME_CHARS).is_ok());
+        valid.map(move |(host, seats)| (tidy(&name), host, seats))
+    });
+    let mut hosts: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();
+    for (feature, host, seats) in all.by_ref().take(MAX_HOSTS_PER_READING) {
+        hosts.entry(feature).or_default().insert(host, seats);
+    }
+    if all.next().is_some() {
+        found.note(&format!("only {MAX_HOSTS_PER_READING} holders are reported; set features to report fewer"));
+    }
+    SourceHolders { interval_ms: millis(interval), hosts }
+}

@@ -1,0 +1,70 @@
+//! Parses the output of the Reprise License Manager's `rlmstat`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::output::{Status, add_expiry, expiry};
+
+/// Parses the output of `rlmstat -a`. The pools of a product are added up, whatever their versions.
+///
+/// # Errors
+/// Fails if the counts of a pool are not understood, or if there is no pool.
+pub fn parse(text: &str) -> Result<Status, String> {
+    let mut status = Status::default();
+    // A server that is named twice is printed twice, and must be counted once.
+    let (mut sections, mut is_repeat) = (BTreeSet::new(), false);
+    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    while let Some(line) = lines.next() {
+        let words: Vec<&str> = line.split_ascii_whitespace().collect();
+        match words[..] {
+            [_, "license", "pool" | "usage", "status", ..] => is_repeat = !sections.insert(line),
+            ["Error", ..] | [_, _, "No", _] => status.outage = Some(line.to_owned()),
+            _ if is_repeat => {}
+            ["rlmutil" | "rlmstat", ..] => {}
+            [name, version] | [name, version, "pool:", _] if is_version(version) => {
+                let counts = lines.next().unwrap_or_default();
+                add_pool(&mut status, name, counts).ok_or_else(|| format!("cannot parse the counts of {name}"))?;
+            }
+            [name, version, ..] if is_version(version) && version.ends_with(':') => {
+                if let (Some(feature), Some((host, seats))) = (status.features.get_mut(name), holder(line)) {
+                    feature.add_holder(host, seats);
+                }
+            }
+            ["count:" | "UNCOUNTED,", ..] => return Err(format!("cannot find the product of the line `{line}`")),
+            _ => {}
+        }
+    }
+    status.finish()
+}
+
+fn is_version(word: &str) -> bool {
+    word.strip_prefix('v').is_some_and(|number| number.starts_with(|first: char| first.is_ascii_digit()))
+}
+
+/// Adds a pool from a line such as `count: 20, # reservations: 0, inuse: 3, exp: 31-dec-2027`.
+fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
+    let fields: BTreeMap<&str, &str> = line.split(", ").filter_map(|field| field.split_once(": ")).collect();
+    let number = |key: &str| fields.get(key).map(|value| value.trim().parse::<u64>().ok());
+    let is_uncounted = line.starts_with("UNCOUNTED");
+    let issued = if is_uncounted { None } else { Some(number("count")??) };
+    let in_use = number("inuse")??;
+    let reserved = number("# reservations").or_else(|| number("# res")).unwrap_or(Some(0))?;
+    // An uncounted pool may have no date, but a counted one without a date was cut off.
+    let last_day = match fields.get("exp") {
+        None if is_uncounted => None,
+        date => Some(expiry(date?.trim())?),
+    };
+    let used = in_use.saturating_add(reserved).min(issued.unwrap_or(u64::MAX)).max(in_use);
+    let feature = status.add(name, issued, Some(used));
+    if let Some(last_day) = last_day {
+        add_expiry(&mut feature.expiries, last_day, issued);
+    }
+    Some(())
+}
+
+/// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`, and returns the host and its unreserved seats.
+fn holder(line: &str) -> Option<(&str, u64)> {
+    let (front, _start) = line.rsplit_once(" at ")?;
+    let (names, counts) = front.trim_end().rsplit_once(' ')?;
+    let host = names.rsplit_once('@')?.1.split([' ', '(']).next()?;
+    Some((host, counts.split_once('/')?.0.parse().ok()?))
+}

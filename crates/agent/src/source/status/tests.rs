@@ -1,0 +1,182 @@
+//! Tests of the parsers, and of reading sources through real programs.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use quartermaster_types::api::{SourceProblem, SourceState};
+
+use super::output::Status;
+use super::{flexnet, json, rlm};
+use crate::source::{Checked, check_sources};
+
+const LMSTAT: &str = include_str!("samples/lmstat.txt");
+const LMSTAT_I: &str = include_str!("samples/lmstat-i.txt");
+const RLMSTAT: &str = include_str!("samples/rlmstat.txt");
+
+fn summary(status: &Status) -> Vec<String> {
+    let features = status.features.iter();
+    features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, one.hosts)).collect()
+}
+
+#[test]
+fn lmstat_headings_give_the_counts_and_holders_give_the_hosts() {
+    let expected = [
+        "legacy None of None {}",
+        r#"simulator Some(27) of Some(40) {"CI-1.example.com": 13, "DESK7": 3, "ci-2": 2, "ci-3": 1}"#,
+        r#"viewer Some(1) of None {"ci-1": 1}"#,
+        "waves Some(0) of Some(1) {}",
+    ];
+    for text in [LMSTAT.to_owned(), LMSTAT.replace('\n', "\r\n"), LMSTAT.repeat(3)] {
+        assert_eq!(summary(&flexnet::parse(&text).unwrap()), expected);
+    }
+    let two_servers = flexnet::parse(&format!("{LMSTAT}{}", LMSTAT.replace("27000@", "28000@"))).unwrap();
+    let simulator = &two_servers.features["simulator"];
+    assert_eq!((simulator.used, simulator.issued, simulator.hosts["ci-2"]), (Some(54), Some(80), 4));
+}
+
+#[test]
+fn expiry_dates_are_found_by_their_heading() {
+    let expected = r#"{"simulator": {None: Some(5), Some(2099-12-31): Some(35)}, "viewer": {None: None}, "waves": {None: Some(1)}}"#;
+    assert_eq!(format!("{:?}", flexnet::parse_expiries(LMSTAT_I).unwrap()), expected);
+    let other_order = flexnet::parse_expiries("Feature Version #licenses Expires Vendor\na 1.0 2 1-feb-2030 acme\n");
+    assert_eq!(format!("{:?}", other_order.unwrap()), r#"{"a": {Some(2030-02-01): Some(2)}}"#);
+    for text in ["", "a 1.0 2 1-feb-2030 acme", &LMSTAT_I.replace("31-dec", "31-feb")] {
+        assert!(flexnet::parse_expiries(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn rlmstat_pools_add_up_and_reservations_count_as_used() {
+    let expected =
+        [r#"preview Some(1) of None {"ci-2": 1}"#, r#"render Some(7) of Some(16) {"ci-1.example.com": 4, "desk7": 1}"#];
+    for text in [RLMSTAT.to_owned(), RLMSTAT.repeat(2)] {
+        let status = rlm::parse(&text).unwrap();
+        assert_eq!((summary(&status), &status.outage), (expected.map(str::to_owned).to_vec(), &None));
+        assert_eq!(format!("{:?}", status.features["render"].expiries), "{None: Some(6), Some(2099-06-30): Some(10)}");
+    }
+}
+
+#[test]
+fn output_that_is_not_understood_is_an_error() {
+    for text in [
+        "",
+        "Users of a:  (Error: 4 licenses, unsupported by licensed server)",
+        &format!("{LMSTAT}Error getting status: Cannot connect to license server system. (-15,570)"),
+        &LMSTAT.replace("Total of 27 licenses in use", "27 Lizenzen belegt"),
+        &LMSTAT.replace("Total of 27", "Total of -27"),
+        &LMSTAT.replace("27 licenses in use", "27 floating non-reserved licenses in use"),
+    ] {
+        assert!(flexnet::parse(text).is_err(), "{text}");
+    }
+    for text in ["", "Error connecting to \"rlm\" server", &RLMSTAT.replace("inuse: 4", "in use: 4"), LMSTAT] {
+        assert!(rlm::parse(text).is_err(), "{text}");
+    }
+    for text in [
+        "",
+        r#"{"features": []}"#,
+        r#"{"features": [{"name": "a", "used": 1}]}"#,
+        r#"{"features": [{"name": "a", "issued": 2}]}"#,
+        r#"{"features": [{"name": "a", "issued": 2, "used": 1, "host": {}}]}"#,
+        r#"{"features": [{"name": "a", "issued": 2, "used": 1, "hosts": {"h": 2}}]}"#,
+        r#"{"features": [{"name": "a", "issued": 2, "used": 1, "expires": "soon"}]}"#,
+    ] {
+        assert!(json::parse(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn truncated_output_never_shows_more_free_seats() {
+    let free = |status: Status, name| status.features.get(name).and_then(|one| Some(one.issued? - one.used?));
+    for end in 0..LMSTAT.len() {
+        assert!(flexnet::parse(&LMSTAT[..end]).ok().and_then(|status| free(status, "simulator")) <= Some(13), "{end}");
+    }
+    for end in 0..RLMSTAT.len() {
+        assert!(rlm::parse(&RLMSTAT[..end]).ok().and_then(|status| free(status, "render")) <= Some(9), "{end}");
+    }
+}
+
+/// Reads a source whose program is a shell script. The script can read the samples from its own directory.
+async fn read(file_name: &str, script: &str, settings: &str) -> Checked {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join(file_name);
+    // This user name is not valid UTF-8.
+    fs::write(folder.path().join("a"), [LMSTAT.as_bytes(), b"  \xe9t\xe9 h d (v1) (s/1 2), start Mon\n"].concat())
+        .unwrap();
+    fs::write(folder.path().join("i"), LMSTAT_I).unwrap();
+    fs::write(folder.path().join("rlm"), RLMSTAT).unwrap();
+    // Writing the script in this process could fail its start with ETXTBSY while another test forks.
+    let text = format!("#!/bin/sh\ncd \"${{0%/*}}\"\n{script}\n");
+    let mut writer = std::process::Command::new("/bin/sh");
+    assert!(writer.args(["-c", "printf %s \"$1\" >\"$0\""]).arg(&program).arg(text).status().unwrap().success());
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    let settings = toml::from_str(&format!("name = 's'\nprogram = {program:?}\n{settings}")).unwrap();
+    check_sources(vec![settings]).await.unwrap().remove(0)
+}
+
+const FLEXNET: &str = "kind = 'flexnet'\nserver = '27000@a; x'\n";
+
+#[tokio::test]
+async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
+    let lmutil = r#"case "$LC_ALL $*" in 'C lmstat -a -c 27000@a; x') cat a; exit 1 ;; 'C lmstat -i '*) cat i ;; esac"#;
+    let checked = read("lmutil", lmutil, &format!("{FLEXNET}features = ['sim*']\nzone = 'Asia/Tokyo'")).await;
+    assert_eq!(checked.state(), SourceState::Ok, "{}", checked.why);
+    let report = serde_json::json!(checked.report);
+    assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&27.into(), &40.into()));
+    assert_eq!(report["meters"].as_array().unwrap().len(), 1);
+    assert!(report["licenses"][1]["expires"].as_str().unwrap().starts_with("2099-12-31T15:00:00"), "{report}");
+    assert_eq!(report["holders"]["hosts"]["simulator"]["ci-2"], 2);
+    assert!(!["build", "Lab", "Guest", "Account"].iter().any(|user| report.to_string().contains(user)), "{report}");
+
+    let without_dates = read("lmstat", r#"[ "$1" = -a ] && cat a"#, FLEXNET).await;
+    assert_eq!(without_dates.state(), SourceState::Ok, "{}", without_dates.why);
+    assert!(without_dates.report.licenses.unwrap().iter().all(|license| license.kind == "expiry unknown"));
+
+    let rlm =
+        read("rlmutil", r#"[ "$*" = 'rlmstat -a -c 5053@a' ] && cat rlm"#, "kind = 'rlm'\nserver = '5053@a'").await;
+    assert_eq!(rlm.report.meters.unwrap()[1].limit, Some(16));
+
+    let print = r#"echo "{\"features\": [{\"name\": \"$1\", \"issued\": 5, \"used\": 2, \"expires\": \"never\"}]}""#;
+    let command = read("status", print, "kind = 'command'\nargs = ['cad']\ninterval_ms = 5000").await.report;
+    assert_eq!((&*command.licenses.unwrap()[0].id, command.holders.unwrap().interval_ms), ("cad permanent", 5_000));
+}
+
+#[tokio::test]
+async fn a_failed_program_reports_no_counts() {
+    let down = "cat a; echo 'other: The desired vendor daemon is down. (-97,121)'";
+    let valid = r#"echo '{"features": [{"name": "a", "issued": 1, "used": 0}]}'; exit 3"#;
+    for (script, settings, problem) in [
+        ("cat a; sleep 600", format!("{FLEXNET}timeout_ms = 250"), SourceProblem::Timeout),
+        ("exec yes", format!("{FLEXNET}timeout_ms = 180000"), SourceProblem::TooLarge),
+        ("cat a; kill -KILL $$", FLEXNET.to_owned(), SourceProblem::Error),
+        ("echo 'Error getting status: no route'", FLEXNET.to_owned(), SourceProblem::Unreachable),
+        ("true", FLEXNET.to_owned(), SourceProblem::Unreadable),
+        ("cat a", format!("{FLEXNET}features = ['typo']"), SourceProblem::Unreadable),
+        (down, FLEXNET.to_owned(), SourceProblem::Error),
+        (down, format!("{FLEXNET}features = ['simulator', 'of_other']"), SourceProblem::Error),
+        (valid, "kind = 'command'".to_owned(), SourceProblem::Error),
+    ] {
+        let Checked { report, why, .. } = read("lmutil", script, &settings).await;
+        assert_eq!((report.problem, report.meters, report.holders), (Some(problem), None, None), "{script}: {why}");
+    }
+    let unaffected = read("lmutil", down, &format!("{FLEXNET}features = ['simulator']")).await;
+    assert_eq!(unaffected.report.problem, None);
+}
+
+#[tokio::test]
+async fn settings_that_cannot_work_are_rejected() {
+    for (settings, why) in [
+        ("kind = 'flexnet'\nserver = '1@a'", "absolute path"),
+        ("kind = 'flexnet'\nprogram = 'lmutil'\nserver = '1@a'", "absolute path"),
+        ("kind = 'flexnet'\nprogram = '/p'", "server must be"),
+        ("kind = 'rlm'\nprogram = '/p'\nserver = '-z'", "server must be"),
+        ("kind = 'rlm'\nprogram = '/p'\nserver = '1@a'\nargs = []", "args only applies"),
+        ("kind = 'command'\nprogram = '/p'\nserver = '1@a'", "server does not apply"),
+        ("kind = 'command'\nprogram = '/p'\nurl = 'https://a'", "url does not apply"),
+        ("kind = 'command'\nprogram = '/p'\nfeatures = []", "features must have"),
+        ("kind = 'command'\nprogram = '/p'\ninterval_ms = 0", "interval_ms must be"),
+    ] {
+        let settings = toml::from_str(&format!("name = 's'\n{settings}")).unwrap();
+        let error = check_sources(vec![settings]).await.unwrap_err().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+}

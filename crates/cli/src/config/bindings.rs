@@ -1,0 +1,76 @@
+//! Plans the changes to the bindings of seat types.
+
+use std::collections::BTreeMap;
+
+use quartermaster_client::Request;
+use quartermaster_client::types::NewSeatBinding;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::binding::{self, Binding};
+
+use super::file::{Config, Fault, SeatType, all, fault, get};
+use super::plan::{Goal, refused};
+use super::step::{Action, Kind, Step};
+
+/// Returns the steps that bind the seat types in the file.
+pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
+    let found = &goal.found.config.seats;
+    let is_kept = |name: &str| !goal.prune.contains(&Kind::Seats) || get(&goal.wanted.seats, name).is_some();
+    let mut taken: BTreeMap<(String, String), &String> = all(found)
+        .filter(|(name, _)| is_kept(name))
+        .filter_map(|(name, one)| Some((one.source.clone().zip(one.feature.clone())?, name)))
+        .collect();
+    let mut steps = Vec::new();
+    for (name, wanted) in all(&goal.wanted.seats) {
+        let before = get(found, name);
+        let Some(new) = merged(name, before, wanted)? else { continue };
+        check(goal, name, wanted, &new)?;
+        taken.retain(|_, other| *other != name);
+        if let Some(other) = taken.insert((new.source.clone(), new.feature.clone()), name) {
+            let refusal = Refusal::FeatureBound { feature: new.feature.into(), seat_type: other.as_str().into() };
+            return Err(refused(&["seats", name, "feature"])(refusal));
+        }
+        let SeatType { source, feature, spare, .. } = wanted.clone();
+        let keys = SeatType { source, feature, spare, ..SeatType::default() };
+        steps.extend(Step::towards((Kind::Seats, name), (before, &keys), || Request::bind_seats(name, &new)));
+    }
+    Ok(steps)
+}
+
+pub(super) fn removal(name: &str) -> Step {
+    Step::new(Action::Delete, Kind::Seats, name, Request::unbind_seats(name))
+}
+
+/// Returns the bindings that a file names in full.
+pub(super) fn in_file(config: &Config) -> impl Iterator<Item = (&String, NewSeatBinding)> {
+    all(&config.seats).filter_map(|(name, wanted)| Some((name, merged(name, None, wanted).ok()??)))
+}
+
+/// Returns the binding that a type has after the file is applied, if any.
+fn merged(name: &str, before: Option<&SeatType>, wanted: &SeatType) -> Result<Option<NewSeatBinding>, Fault> {
+    let source = wanted.source.clone().or_else(|| before?.source.clone());
+    let feature = wanted.feature.clone().or_else(|| before?.feature.clone());
+    match (source, feature, wanted.spare.or_else(|| before?.spare)) {
+        (Some(source), Some(feature), spare) => Ok(Some(NewSeatBinding { source, feature, spare: spare.unwrap_or(0) })),
+        (None, None, None) => Ok(None),
+        _ => Err(fault(&["seats", name], "a binding needs both source and feature")),
+    }
+}
+
+fn check(goal: Goal<'_>, name: &str, wanted: &SeatType, new: &NewSeatBinding) -> Result<(), Fault> {
+    let at = ["seats", name, "source"];
+    if !goal.found.rules.has_seat_bindings() {
+        return Err(fault(&at, "binding seat types requires a cluster that has been upgraded to 0.4"));
+    }
+    let stored = Binding { source: new.source.as_str().into(), feature: new.feature.as_str().into(), spare: new.spare };
+    binding::check(goal.found.rules, name, &stored).map_err(refused(&at))?;
+    let before = get(&goal.found.config.seats, name);
+    if before.is_some_and(|before| before.source.is_none()) && goal.found.seats.get(name) > Some(&0) {
+        return Err(refused(&at)(Refusal::SeatTypeLicensed { seat_type: name.into() }));
+    }
+    if wanted.borrow_seats.unwrap_or(0) > before.and_then(|before| before.borrow_seats).unwrap_or(0) {
+        let refusal = Refusal::SeatTypeBound { seat_type: name.into(), source: stored.source };
+        return Err(refused(&["seats", name, "borrow_seats"])(refusal));
+    }
+    Ok(())
+}

@@ -1,0 +1,107 @@
+//! `seat bind` and `seat unbind`: tie a seat type to a feature of another license server.
+
+use clap::Args;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::types::{NewSeatBinding, Source};
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::seat::binding::UNIT;
+use serde_json::Value;
+
+use super::{TYPE, TYPES};
+use crate::print::{self, Field, Kind};
+use crate::{Context, Failure};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster seat bind sim --source eda --feature simulator --spare 1
+  quartermaster seat run sim --wait 2h -- make test
+  quartermaster seat run sim --workers 12 --wait 2h -- ./solve input";
+
+const COLUMNS: [Field; 3] = [
+    ("OUTSIDE", pointer!(SeatType.binding, SeatBinding.outside), Kind::Plain),
+    ("READING AGE", pointer!(SeatType.binding, SeatBinding.age_ms), Kind::Wait),
+    ("STALE", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
+];
+
+const FIELDS: [Field; 7] = [
+    ("Source", pointer!(SeatType.binding, SeatBinding.source), Kind::Plain),
+    ("Feature", pointer!(SeatType.binding, SeatBinding.feature), Kind::Plain),
+    ("Spare", pointer!(SeatType.binding, SeatBinding.spare), Kind::Plain),
+    ("Outside", pointer!(SeatType.binding, SeatBinding.outside), Kind::Plain),
+    ("Unmatched", pointer!(SeatType.binding, SeatBinding.unmatched), Kind::Plain),
+    ("Reading age", pointer!(SeatType.binding, SeatBinding.age_ms), Kind::Wait),
+    ("Stale", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
+];
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Bind {
+    /// Seat type, which is created if it does not exist
+    name: String,
+    /// Source of kind flexnet, rlm or command
+    #[arg(long, value_name = "NAME")]
+    source: String,
+    /// Feature, as `source show` lists it
+    #[arg(long, value_name = "NAME")]
+    feature: String,
+    /// Number of seats to leave free for users who check out between two readings
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    spare: u64,
+}
+
+impl Bind {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let Bind { name, source, feature, spare } = self;
+        let binding = NewSeatBinding { source, feature, spare };
+        let client = context.client.connect()?;
+        let seat_type = client.send(Request::bind_seats(&name, &binding)).await?.json()?;
+        if let Some(why) = obstacle(&client, &binding).await {
+            print::say(&format!("warning: no seats can be granted yet: {why}"));
+        }
+        show(context, &seat_type)
+    }
+}
+
+/// Returns the reason why a binding cannot grant seats, if there is one and the caller may view the source.
+pub(crate) async fn obstacle(client: &Client, binding: &NewSeatBinding) -> Option<String> {
+    let NewSeatBinding { source, feature, spare } = binding;
+    let found: Source = match client.send(Request::get(["sources", source])).await {
+        Err(ClientError::Refused { status: 404, .. }) => return Some(format!("no agent has read source {source}")),
+        reply => reply.ok()?.read().ok()?,
+    };
+    match found.meters.iter().find(|meter| meter.name == *feature && meter.unit == UNIT) {
+        None => Some(format!("source {source} has no feature {feature}")),
+        Some(meter) if meter.limit.is_some_and(|issued| issued <= *spare) => {
+            Some(format!("all seats of {feature} are spare"))
+        }
+        Some(_) => None,
+    }
+}
+
+pub(super) async fn unbind(context: &Context, name: &str) -> Result<(), Failure> {
+    context.client.connect()?.unbind_seats(name).await?;
+    context.out.say(&format!("unbound seat type {name}"));
+    Ok(())
+}
+
+fn is_bound(seat_type: &Value) -> bool {
+    seat_type.pointer(pointer!(SeatType.binding)).is_some()
+}
+
+/// Prints a seat type, with its binding if it has one.
+pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> {
+    let binding: &[Field] = if is_bound(seat_type) { &FIELDS } else { &[] };
+    context.out.one(seat_type, &with_binding(context, &TYPE, binding, 5))
+}
+
+/// Returns the columns for a page of seat types. Those for bindings only appear if a type has one.
+pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
+    let any_bound = page.pointer(print::ITEMS).and_then(Value::as_array).is_some_and(|all| all.iter().any(is_bound));
+    with_binding(context, &TYPES, if any_bound { &COLUMNS } else { &[] }, 4)
+}
+
+/// Inserts fields at an index. In CSV they go last, because programs may read the columns by position.
+fn with_binding(context: &Context, fields: &[Field], binding: &[Field], index: usize) -> Vec<Field> {
+    let (before, after) = fields.split_at(if context.out.is_csv() { fields.len() } else { index });
+    [before, binding, after].concat()
+}

@@ -1,0 +1,396 @@
+//! Seat types that are bound to a feature of another license server. Only since rules version 8.
+//!
+//! The other server still grants the seats; the queue only decides when a job starts. A session's workers are the
+//! number of that server's seats that it needs, here called tokens. A checkout is granted if
+//!
+//! ```text
+//! tokens held + tokens requested + outside + spare <= issued
+//! ```
+//!
+//! `outside` is the part of the server's usage that no session explains. It is computed per host at each reading,
+//! because a session starts before its program checks out and ends after the program has checked in.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::event::SeatEvent;
+use super::rules::Principal;
+use super::state::Seats;
+use super::types::SeatType;
+use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, Session, apply};
+use crate::domain::event::Event;
+use crate::domain::name::{MAX_NAME_CHARS, Map, Name, Set, check_new_name, check_range, check_text, shortened};
+use crate::domain::refusal::Refusal;
+use crate::domain::source::{Description, MAX_TEXT_CHARS, Meter, Reading, check_count};
+use crate::domain::state::State;
+use crate::domain::time::{Moment, NEVER};
+
+/// The unit of the meters that a seat type can be bound to.
+pub const UNIT: &str = "seats";
+/// The time between two readings, unless the agent reports another.
+pub const DEFAULT_INTERVAL_MS: u64 = 30_000;
+/// Minimum time between two readings.
+pub const MIN_INTERVAL_MS: u64 = 250;
+/// Maximum time between two readings.
+pub const MAX_INTERVAL_MS: u64 = 180_000;
+/// Maximum number of pairs of a feature and a host in one reading.
+pub const MAX_HOSTS_PER_READING: usize = 10_000;
+/// Number of intervals after which a reading is stale.
+const VALID_INTERVALS: u64 = 3;
+
+/// The feature that provides the seats of a type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Binding {
+    pub source: Name,
+    /// The name of a meter of the source.
+    pub feature: Name,
+    /// Number of seats that the queue leaves free for holders outside it.
+    pub spare: u64,
+}
+
+/// The holders of a source's bound features at the time of a reading.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holders {
+    /// The time until the agent's next reading.
+    pub interval_ms: u64,
+    /// For each feature, the number of seats that each host holds. Seats whose host is unknown are omitted.
+    pub hosts: Vec<(Name, Vec<(Name, u64)>)>,
+}
+
+/// What a reading says about a bound feature.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Count {
+    pub issued: u64,
+    /// Seats in use that no session explains.
+    pub outside: u64,
+    /// Tokens of sessions that the server did not list on their hosts.
+    pub unmatched: u64,
+    /// The time of the reading.
+    pub at: Moment,
+    /// The time at which the reading becomes stale.
+    pub until: Moment,
+}
+
+/// The state of a bound seat type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BoundType {
+    pub binding: Binding,
+    /// The last good reading.
+    pub count: Option<Count>,
+    /// True until the reading's expiry has been recorded.
+    pub is_current: bool,
+}
+
+impl BoundType {
+    /// Returns the last good reading unless it is stale.
+    #[must_use]
+    pub fn current(&self, now: Moment) -> Option<Count> {
+        self.count.filter(|count| self.is_current && now < count.until)
+    }
+
+    /// Returns the number of tokens that can be granted while sessions hold `held`, ignoring reservations.
+    #[must_use]
+    pub fn free(&self, held: u64, now: Moment) -> u64 {
+        let taken = |count: Count| held.saturating_add(count.outside).saturating_add(self.binding.spare);
+        self.current(now).map_or(0, |count| count.issued.saturating_sub(taken(count)))
+    }
+
+    /// Returns the largest number of tokens that one session can get. There is no maximum while the type has no seats
+    /// at all, so that clients can wait for a first reading or a renewal.
+    pub(super) fn max_tokens(&self) -> u64 {
+        let usable = self.count.map_or(0, |count| count.issued.saturating_sub(self.binding.spare));
+        if usable == 0 { u64::MAX } else { usable }
+    }
+
+    /// Returns the refusal for a checkout without a current reading.
+    pub(super) fn stale(&self, seat_type: &Name) -> Refusal {
+        let Binding { source, feature, .. } = self.binding.clone();
+        Refusal::ReadingStale { seat_type: seat_type.clone(), source, feature, read: self.count.map(|count| count.at) }
+    }
+}
+
+/// All bound seat types.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Bindings {
+    pub types: Map<Name, BoundType>,
+    /// Types that were unbound, until the end of the day of their last session. Their use is not unlicensed use.
+    pub former: Set<Name>,
+    /// The times at which current readings become stale. This field and the next are derived.
+    deadlines: Set<(Moment, Name)>,
+    /// The tokens of sessions, by bound type and host.
+    tokens: Map<(Name, Name), u64>,
+}
+
+impl Bindings {
+    /// Returns true if the seats of a type belong to another license server, or did so until recently.
+    #[must_use]
+    pub fn is_external(&self, seat_type: &str) -> bool {
+        self.types.contains_key(seat_type) || self.former.contains(seat_type)
+    }
+
+    /// Returns the types that are bound to a source.
+    pub fn of_source<'a>(&'a self, source: &'a str) -> impl Iterator<Item = (&'a Name, &'a BoundType)> {
+        self.types.iter().filter(move |(_, bound)| bound.binding.source == source)
+    }
+
+    pub(in crate::domain) fn next_deadline(&self) -> Option<Moment> {
+        self.deadlines.get_min().map(|(at, _)| *at)
+    }
+
+    pub(in crate::domain) fn insert(&mut self, seat_type: &Name, bound: BoundType) {
+        self.remove(seat_type);
+        self.deadlines.extend(bound.count.filter(|_| bound.is_current).map(|count| (count.until, seat_type.clone())));
+        self.types.insert(seat_type.clone(), bound);
+    }
+
+    fn remove(&mut self, seat_type: &Name) {
+        if let Some(count) = self.types.remove(seat_type).and_then(|bound| bound.count) {
+            self.deadlines.remove(&(count.until, seat_type.clone()));
+        }
+    }
+
+    pub(super) fn session_started(&mut self, session: &Session) {
+        if let Some(key) = self.key_of(session) {
+            *self.tokens.entry(key).or_default() += session.workers;
+        }
+    }
+
+    pub(super) fn session_ended(&mut self, session: &Session) {
+        let Some(key) = self.key_of(session) else { return };
+        let left = self.tokens.remove(&key).unwrap_or(0).saturating_sub(session.workers);
+        self.tokens.extend((left > 0).then_some((key, left)));
+    }
+
+    fn key_of(&self, session: &Session) -> Option<(Name, Name)> {
+        let is_counted = self.types.contains_key(&session.seat_type) && session.workers > 0;
+        is_counted.then(|| (session.seat_type.clone(), host_key(&session.client)))
+    }
+}
+
+/// Returns the form in which hosts are compared: the first word, in lowercase and without its domain.
+fn host_key(text: &str) -> Name {
+    let host = text.split_ascii_whitespace().next().unwrap_or_default();
+    let is_address = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let short = if is_address { host } else { host.split('.').next().unwrap_or(host) };
+    short.to_ascii_lowercase().into()
+}
+
+/// Refuses a binding that is invalid in any cluster.
+///
+/// # Errors
+/// Returns an error if a name or the number of spare seats is invalid.
+pub fn check(rules: u32, seat_type: &str, binding: &Binding) -> Result<(), Refusal> {
+    check_new_name(rules, "seat type", seat_type)?;
+    check_new_name(rules, "source", &binding.source)?;
+    let feature = &binding.feature;
+    if feature.is_empty() || feature.trim() != feature || feature.chars().any(char::is_control) {
+        return Err(Refusal::BadName { what: "feature".into(), name: shortened(feature) });
+    }
+    check_text("feature", feature, MAX_TEXT_CHARS)?;
+    check_range("spare", binding.spare, 0, MAX_SEATS_PER_TERM)
+}
+
+/// Refuses an operation that only a license of this cluster can allow.
+///
+/// # Errors
+/// Returns [`Refusal::SeatTypeBound`] if the type is bound.
+pub fn check_not_bound(state: &State, seat_type: &Name) -> Result<(), Refusal> {
+    match state.seats.bindings.types.get(seat_type) {
+        Some(bound) => {
+            Err(Refusal::SeatTypeBound { seat_type: seat_type.clone(), source: bound.binding.source.clone() })
+        }
+        None => Ok(()),
+    }
+}
+
+/// Binds a type. The source need not exist yet, because it only appears with its agent's first reading.
+pub(super) fn bind(state: &State, seat_type: &Name, binding: &Binding) -> Result<Vec<Event>, Refusal> {
+    check(state.rules, seat_type, binding)?;
+    let seats = &*state.seats;
+    match seats.types.get(seat_type) {
+        Some(known) if known.licensed => return Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
+        Some(_) => {}
+        None => check_count("seat types", seats.types.len() + 1, MAX_SEAT_TYPES)?,
+    }
+    let mut events = vec![Event::Seat(SeatEvent::Bound { seat_type: seat_type.clone(), binding: binding.clone() })];
+    match seats.bindings.of_source(&binding.source).find(|(_, bound)| bound.binding.feature == binding.feature) {
+        // Two queues for one feature would both grant its last seat.
+        Some((other, _)) if other != seat_type => {
+            return Err(Refusal::FeatureBound { feature: binding.feature.clone(), seat_type: other.clone() });
+        }
+        Some((_, bound)) if bound.binding == *binding => events.clear(),
+        Some(_) => {}
+        None => events.extend(first_count(state, seat_type, binding)),
+    }
+    Ok(events)
+}
+
+/// Counts the source's last reading for a new binding. Its hosts were not stored, so all of its usage is outside.
+fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Event> {
+    let source = state.sources.get(&binding.source)?;
+    let issued = issued(meter_of(&source.description, &binding.feature)?);
+    let series = source.series.get(&binding.feature).filter(|series| Some(series.at) == source.read)?;
+    let until = series.at.plus_ms(VALID_INTERVALS * DEFAULT_INTERVAL_MS);
+    let unmatched = state.seats.tally(seat_type).workers;
+    let count = Count { issued, outside: series.latest.min(MAX_SEATS_PER_TERM), unmatched, at: series.at, until };
+    Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
+}
+
+pub(super) fn unbind(state: &State, seat_type: &Name) -> Result<Vec<Event>, Refusal> {
+    match state.seats.types.get(seat_type) {
+        None => Err(Refusal::NoSuchSeatType { seat_type: shortened(seat_type) }),
+        Some(known) if known.licensed => Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
+        Some(_) if !state.seats.bindings.types.contains_key(seat_type) => Ok(Vec::new()),
+        Some(_) => Ok(vec![Event::Seat(SeatEvent::Unbound { seat_type: seat_type.clone() })]),
+    }
+}
+
+fn meter_of<'a>(description: &'a Description, feature: &Name) -> Option<&'a Meter> {
+    description.meters.iter().find(|meter| meter.name == *feature && meter.unit == UNIT)
+}
+
+/// A feature without a limit has as many seats as a type can have.
+fn issued(meter: &Meter) -> u64 {
+    meter.limit.unwrap_or(MAX_SEATS_PER_TERM).min(MAX_SEATS_PER_TERM)
+}
+
+impl Holders {
+    /// Refuses values beyond the limits.
+    ///
+    /// # Errors
+    /// Returns an error if the interval is out of range, or if there are too many hosts or a name is invalid.
+    pub fn check(&self) -> Result<(), Refusal> {
+        check_range("interval_ms", self.interval_ms, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
+        let mut hosts = self.hosts.iter().flat_map(|(_, hosts)| hosts);
+        check_count("hosts in a reading", hosts.clone().count(), MAX_HOSTS_PER_READING)?;
+        hosts.try_for_each(|(host, _)| check_text("host", host, MAX_NAME_CHARS))
+    }
+}
+
+/// Returns the counts of the types that are bound to a source. A feature without a value keeps its last count.
+pub(in crate::domain) fn counts(
+    state: &State,
+    source: &Name,
+    description: &Description,
+    reading: &Reading,
+    holders: &Holders,
+) -> Vec<Event> {
+    let bindings = &state.seats.bindings;
+    let count = |(seat_type, bound): (&Name, &BoundType)| {
+        let feature = &bound.binding.feature;
+        let issued = issued(meter_of(description, feature)?);
+        let (_, used) = reading.values.iter().find(|(name, _)| name == feature)?;
+        let mut by_host: BTreeMap<Name, u64> = BTreeMap::new();
+        for (host, seats) in holders.hosts.iter().filter(|(name, _)| name == feature).flat_map(|(_, hosts)| hosts) {
+            let sum = by_host.entry(host_key(host)).or_default();
+            *sum = sum.saturating_add(*seats);
+        }
+        by_host.remove("");
+        let ours = |host: Name| bindings.tokens.get(&(seat_type.clone(), host)).copied().unwrap_or(0);
+        let matched: u64 = by_host.into_iter().map(|(host, seats)| seats.min(ours(host))).sum();
+        let count = Count {
+            issued,
+            outside: used.saturating_sub(matched).min(MAX_SEATS_PER_TERM),
+            unmatched: state.seats.tally(seat_type).workers.saturating_sub(matched),
+            at: state.now,
+            until: state.now.plus_ms(VALID_INTERVALS * holders.interval_ms),
+        };
+        Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
+    };
+    bindings.of_source(source).filter(|_| reading.problem.is_empty()).filter_map(count).collect()
+}
+
+/// Returns an event for each reading that has become stale.
+pub(in crate::domain) fn due(state: &State, at: Moment) -> Vec<Event> {
+    let due = state.seats.bindings.deadlines.iter().take_while(|(until, _)| *until <= at);
+    due.map(|(_, seat_type)| Event::Seat(SeatEvent::CountExpired { seat_type: seat_type.clone() })).collect()
+}
+
+pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
+    let before = seats.bindings.types.get(seat_type).cloned();
+    let is_new = before.is_none();
+    let same = before.filter(|old| old.binding.source == binding.source && old.binding.feature == binding.feature);
+    let (count, is_current) = same.map_or((None, false), |old| (old.count, old.is_current));
+    seats.bindings.former.remove(seat_type);
+    // The rules of a type outlast it. Nobody can see them then, so a new type must not inherit them.
+    if !seats.types.contains_key(seat_type) {
+        seats.rules.remove(seat_type);
+        let reserved: Vec<Principal> = seats.reservations_of(seat_type).map(|(whom, _)| whom.clone()).collect();
+        reserved.iter().for_each(|whom| apply::reserved(seats, seat_type, whom, 0));
+    }
+    store(seats, seat_type, BoundType { binding: binding.clone(), count, is_current });
+    // Sessions can outlast an earlier binding or license.
+    if is_new && seats.tally(seat_type).held > 0 {
+        index_sessions(seats);
+    }
+}
+
+pub(super) fn unbound(seats: &mut Seats, seat_type: &Name) {
+    seats.bindings.remove(seat_type);
+    seats.bindings.former.insert(seat_type.clone());
+    if seats.tally(seat_type).held > 0 {
+        index_sessions(seats);
+    }
+    if let Some(definition) = seats.types.get_mut(seat_type) {
+        (definition.count, definition.workers) = (0, 0);
+    }
+    apply::forget_unlicensed(seats, seat_type);
+    apply::update_ready(seats, seat_type);
+}
+
+pub(super) fn counted(seats: &mut Seats, seat_type: &Name, count: Count, now: Moment) {
+    if let Some(bound) = seats.bindings.types.get(seat_type).cloned() {
+        store(seats, seat_type, BoundType { count: Some(count), is_current: now < count.until, ..bound });
+    }
+}
+
+pub(super) fn expired(seats: &mut Seats, seat_type: &Name) {
+    if let Some(bound) = seats.bindings.types.get(seat_type).cloned() {
+        store(seats, seat_type, BoundType { is_current: false, ..bound });
+    }
+}
+
+fn store(seats: &mut Seats, seat_type: &Name, bound: BoundType) {
+    let issued = bound.count.map_or(0, |count| count.issued);
+    let definition = SeatType {
+        name: seat_type.clone(),
+        description: format!("{} on {}", bound.binding.feature, bound.binding.source).into(),
+        count: issued,
+        workers: issued,
+        can_choose_workers: true,
+        audited: false,
+        audit_threshold_bytes: 0,
+        expires: NEVER,
+        licensed: false,
+    };
+    seats.types.insert(seat_type.clone(), definition);
+    seats.bindings.insert(seat_type, bound);
+    apply::update_ready(seats, seat_type);
+}
+
+/// Rebuilds the index of tokens by host.
+pub(super) fn index_sessions(seats: &mut Seats) {
+    seats.bindings.tokens.clear();
+    if !seats.bindings.types.is_empty() {
+        seats.sessions.values().for_each(|session| seats.bindings.session_started(session));
+    }
+}
+
+/// Forgets the unbound types that have no sessions left. Call it when a day has closed.
+pub(super) fn forget_former(state: &mut State) {
+    for seat_type in state.seats.bindings.former.clone() {
+        if !state.seats.types.contains_key(&seat_type) {
+            Arc::make_mut(&mut state.seats).bindings.former.remove(&seat_type);
+        }
+    }
+}
+
+/// Makes all readings stale after cluster time was set back, because their age is unknown.
+pub(in crate::domain) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
+    for (seat_type, bound) in state.seats.bindings.types.clone() {
+        let count = bound.count.map(|count| Count { at: right(count.at), until: right(count.until), ..count });
+        store(Arc::make_mut(&mut state.seats), &seat_type, BoundType { count, is_current: false, ..bound });
+    }
+}

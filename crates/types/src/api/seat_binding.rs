@@ -1,0 +1,43 @@
+//! Seat types that are bound to a feature of another license server.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Timestamp;
+
+/// The feature that provides the seats of a type, and its last reading.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct SeatBinding {
+    /// The name of the source.
+    pub source: String,
+    /// The name of the feature.
+    pub feature: String,
+    /// Number of seats that the queue leaves free for holders outside it.
+    pub spare: u64,
+    /// Number of seats that were in use outside the queue; null before the first reading.
+    pub outside: Option<u64>,
+    /// Number of seats that sessions held, but that the server did not list on their hosts; null before the first
+    /// reading.
+    pub unmatched: Option<u64>,
+    /// The time of the last good reading; null if there was none.
+    pub read_at: Option<Timestamp>,
+    /// The age of that reading, in milliseconds.
+    pub age_ms: Option<u64>,
+    /// True if there is no recent reading, in which case no seats are granted.
+    pub stale: bool,
+}
+
+/// The hosts that hold the features of a source. The cluster compares them with the sessions of bound seat types, and
+/// does not keep them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SourceHolders {
+    /// The time until the next reading, in milliseconds. A reading is stale after three intervals.
+    pub interval_ms: u64,
+    /// The number of seats in use, by feature and host. Seats whose host is unknown are omitted.
+    pub hosts: BTreeMap<String, BTreeMap<String, u64>>,
+}
