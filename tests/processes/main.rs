@@ -52,6 +52,7 @@ mod source_mocks;
 mod sources;
 mod splunk;
 mod statements;
+mod status_programs;
 mod tokens;
 mod trio;
 mod tutorial;

@@ -29,13 +29,15 @@ fn a_job_runs_only_when_the_server_has_room() {
     let cluster = Cluster::start(1);
     let bind = ["seat", "bind", "sim", "--source", "eda", "--feature", "simulator", "--spare", "1"];
     assert_says(&cluster.cli(&bind), 0, "no agent has read source eda");
-    let run = ["seat", "run", "sim", "--workers", "2", "--", "echo", "started"];
-    assert_says(&cluster.cli(&run), 75, "has not been read yet");
+    let (url, token) = (cluster.nodes[0].url(), cluster.path("token").display().to_string());
+    fs::write(&token, &cluster.token).unwrap();
+    let run = ["seat", "run", "sim", "--addr", &url, "--token-file", &token, "--workers", "2", "--", "echo", "started"];
+    assert_says(&offline(&run), 75, "has not been read yet");
     read(&cluster, 1);
-    assert_says(&cluster.cli(&run), 75, "2 requested, 1 of 2 free");
+    assert_says(&offline(&run), 75, "2 requested, 1 of 2 free");
     assert_says(&cluster.cli(&["seat", "list"]), 0, "OUTSIDE");
     read(&cluster, 0);
-    assert_says(&cluster.cli(&run), 0, "started");
+    assert_says(&offline(&run), 0, "started");
     assert_says(&cluster.cli(&["seat", "unbind", "sim"]), 0, "unbound");
     assert_says(&cluster.cli(&["seat", "list"]), 0, "no seat types");
 }

@@ -51,8 +51,8 @@ async fn states(estate: &Estate) -> Vec<String> {
 
 fn assert_checkpoint_round_trips(estate: &Estate) {
     let (state, mut loader) = (estate.cluster.in_memory.view().state, Loader::default());
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).unwrap());
-    assert_eq!(loader.finish().unwrap().seats, state.seats);
+    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk loads"));
+    assert_eq!(loader.finish().expect("it is complete").seats, state.seats);
 }
 
 #[tokio::test]

@@ -189,6 +189,7 @@ impl CommandKind {
 
     /// Returns the kind's name as it appears in the journal, the CLI and the metrics.
     #[must_use]
+    #[expect(clippy::too_many_lines, reason = "it is a table with a line for each kind")]
     pub const fn name(self) -> &'static str {
         match self {
             CommandKind::PassTime => "pass_time",

@@ -47,20 +47,7 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::GapClosed { .. } => "GapClosed",
         Event::EpochClosed { .. } => "EpochClosed",
         Event::CalendarChanged { .. } => "CalendarChanged",
-        Event::Seat(SeatEvent::Taken { .. }) => "SeatTaken",
-        Event::Seat(SeatEvent::Queued { .. }) => "SeatQueued",
-        Event::Seat(SeatEvent::Kept { .. }) => "SeatKept",
-        Event::Seat(SeatEvent::Claimed { .. }) => "SeatClaimed",
-        Event::Seat(SeatEvent::Ended { .. }) => "SeatsEnded",
-        Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
-        Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
-        Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
-        Event::Seat(SeatEvent::Bound { .. }) => "SeatTypeBound",
-        Event::Seat(SeatEvent::Unbound { .. }) => "SeatTypeUnbound",
-        Event::Seat(SeatEvent::Counted { .. }) => "SeatsCounted",
-        Event::Seat(SeatEvent::CountExpired { .. }) => "SeatCountExpired",
-        Event::Seat(SeatEvent::OutageEnded { .. }) => "OutageEnded",
-        Event::Seat(SeatEvent::Extended { .. }) => "SeatsExtended",
+        Event::Seat(event) => seat_name(event),
         Event::UserGroupPut { .. } => "UserGroupPut",
         Event::UserGroupMembers { .. } => "UserGroupMembers",
         Event::UserGroupDeleted { .. } => "UserGroupDeleted",
@@ -91,5 +78,24 @@ const fn source_name(event: &SourceEvent) -> &'static str {
         SourceEvent::Read { .. } => "SourceRead",
         SourceEvent::Assessed { .. } => "SourceAssessed",
         SourceEvent::Forgotten { .. } => "SourceForgotten",
+    }
+}
+
+const fn seat_name(event: &SeatEvent) -> &'static str {
+    match event {
+        SeatEvent::Taken { .. } => "SeatTaken",
+        SeatEvent::Queued { .. } => "SeatQueued",
+        SeatEvent::Kept { .. } => "SeatKept",
+        SeatEvent::Claimed { .. } => "SeatClaimed",
+        SeatEvent::Ended { .. } => "SeatsEnded",
+        SeatEvent::Borrowed { .. } => "SeatBorrowed",
+        SeatEvent::Reserved { .. } => "SeatsReserved",
+        SeatEvent::RulesSet { .. } => "SeatRulesSet",
+        SeatEvent::Bound { .. } => "SeatTypeBound",
+        SeatEvent::Unbound { .. } => "SeatTypeUnbound",
+        SeatEvent::Counted { .. } => "SeatsCounted",
+        SeatEvent::CountExpired { .. } => "SeatCountExpired",
+        SeatEvent::OutageEnded { .. } => "OutageEnded",
+        SeatEvent::Extended { .. } => "SeatsExtended",
     }
 }

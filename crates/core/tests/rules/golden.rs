@@ -235,13 +235,6 @@ fn seat_events() -> Vec<Event> {
         SeatEvent::RulesSet { seat_type, rules: Box::new(rules) },
         SeatEvent::OutageEnded { began: Moment(1), ended: until },
         SeatEvent::Extended { leases: vec![(7, until)], next: Some(300) },
-        SeatEvent::Bound { seat_type: "sim".into(), binding: binding() },
-        SeatEvent::Unbound { seat_type: "sim".into() },
-        SeatEvent::Counted {
-            seat_type: "sim".into(),
-            count: Count { issued: 20, outside: 3, unmatched: 1, at: Moment(1), until },
-        },
-        SeatEvent::CountExpired { seat_type: "sim".into() },
     ];
     let license =
         Event::LicenseInstalled { license: Box::new(quartermaster_testkit::world::seats("seats", "review", 10, 6)) };
@@ -256,7 +249,10 @@ fn seat_events() -> Vec<Event> {
         expires: Moment(2),
     };
     let put = Event::TokenPut { token };
-    [license, put].into_iter().chain(events.into_iter().chain(ended).map(Event::Seat)).collect()
+    [license, put]
+        .into_iter()
+        .chain(events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat))
+        .collect()
 }
 
 /// A license with one of each term that is no meter, and of the last format and grant.
@@ -377,6 +373,18 @@ fn batches() -> [(&'static str, Vec<u8>); 6] {
 
 fn binding() -> Binding {
     Binding { source: "lm".into(), feature: "f".into(), spare: 1 }
+}
+
+fn binding_events(until: Moment) -> [SeatEvent; 4] {
+    [
+        SeatEvent::Bound { seat_type: "sim".into(), binding: binding() },
+        SeatEvent::Unbound { seat_type: "sim".into() },
+        SeatEvent::Counted {
+            seat_type: "sim".into(),
+            count: Count { issued: 20, outside: 3, unmatched: 1, at: Moment(1), until },
+        },
+        SeatEvent::CountExpired { seat_type: "sim".into() },
+    ]
 }
 
 fn binding_commands() -> Vec<Command> {

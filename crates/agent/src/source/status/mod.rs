@@ -5,8 +5,6 @@ pub mod flexnet;
 mod json;
 pub mod output;
 pub mod rlm;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -170,7 +168,7 @@ fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &Time
 }
 
 fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
-    let end = day.tomorrow().ok()?.to_zoned(zone.clone()).ok()?.timestamp();
+    let end = zone.to_timestamp(day.tomorrow().ok()?.at(0, 0, 0, 0)).ok()?;
     Some(Timestamp::from_millis(u64::try_from(end.as_millisecond()).unwrap_or(0)))
 }
 

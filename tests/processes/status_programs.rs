@@ -1,17 +1,18 @@
-//! Tests of the parsers, and of reading sources through real programs.
+//! The agent runs status programs such as `lmstat`, and parses their output.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use quartermaster_types::api::{SourceProblem, SourceState};
+use proptest::prelude::*;
+use proptest::sample::Index;
+use quartermaster::agent::status_output::Status;
+use quartermaster::agent::{Checked, check_sources, flexnet, rlm};
+use quartermaster::client::types::{SourceProblem, SourceState};
+use serde_json::json;
 
-use super::output::Status;
-use super::{flexnet, json, rlm};
-use crate::source::{Checked, check_sources};
-
-const LMSTAT: &str = include_str!("samples/lmstat.txt");
-const LMSTAT_I: &str = include_str!("samples/lmstat-i.txt");
-const RLMSTAT: &str = include_str!("samples/rlmstat.txt");
+const LMSTAT: &str = include_str!("status_samples/lmstat.txt");
+const LMSTAT_I: &str = include_str!("status_samples/lmstat-i.txt");
+const RLMSTAT: &str = include_str!("status_samples/rlmstat.txt");
 
 fn summary(status: &Status) -> Vec<String> {
     let features = status.features.iter();
@@ -56,8 +57,8 @@ fn rlmstat_pools_add_up_and_reservations_count_as_used() {
     }
 }
 
-#[test]
-fn output_that_is_not_understood_is_an_error() {
+#[tokio::test]
+async fn output_that_is_not_understood_is_an_error() {
     for text in [
         "",
         "Users of a:  (Error: 4 licenses, unsupported by licensed server)",
@@ -80,13 +81,14 @@ fn output_that_is_not_understood_is_an_error() {
         r#"{"features": [{"name": "a", "issued": 2, "used": 1, "hosts": {"h": 2}}]}"#,
         r#"{"features": [{"name": "a", "issued": 2, "used": 1, "expires": "soon"}]}"#,
     ] {
-        assert!(json::parse(text).is_err(), "{text}");
+        let checked = read("status", &format!("echo '{text}'"), "kind = 'command'").await;
+        assert_eq!(checked.report.problem, Some(SourceProblem::Unreadable), "{text}");
     }
 }
 
 #[test]
 fn truncated_output_never_shows_more_free_seats() {
-    let free = |status: Status, name| status.features.get(name).and_then(|one| Some(one.issued? - one.used?));
+    let free = |status: Status, name: &str| status.features.get(name).and_then(|one| Some(one.issued? - one.used?));
     for end in 0..LMSTAT.len() {
         assert!(flexnet::parse(&LMSTAT[..end]).ok().and_then(|status| free(status, "simulator")) <= Some(13), "{end}");
     }
@@ -95,22 +97,56 @@ fn truncated_output_never_shows_more_free_seats() {
     }
 }
 
+/// Returns a sample in which some ranges of bytes have been replaced with other parts of it.
+fn splice(sample: &str, edits: &[(Index, usize, Index, usize)]) -> String {
+    let mut bytes = sample.as_bytes().to_vec();
+    for (at, removed, from, added) in edits {
+        let (at, from) = (at.index(bytes.len()), from.index(sample.len()));
+        let end = bytes.len().min(at + removed);
+        drop(bytes.splice(at..end, sample.bytes().skip(from).take(*added)));
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+proptest! {
+    #[test]
+    fn damaged_output_has_a_count_or_is_an_error(
+        edits in prop::collection::vec((any::<Index>(), 0_usize..30, any::<Index>(), 0_usize..90), 1..8),
+    ) {
+        let parsed = [flexnet::parse(&splice(LMSTAT, &edits)), rlm::parse(&splice(RLMSTAT, &edits))];
+        for status in parsed.into_iter().flatten() {
+            prop_assert!(status.features.values().any(|feature| feature.used.is_some()));
+            prop_assert!(status.features.values().all(|feature| feature.issued.is_none() || feature.used.is_some()));
+        }
+        prop_assert!(flexnet::parse_expiries(&splice(LMSTAT_I, &edits)).ok().is_none_or(|all| !all.is_empty()));
+    }
+}
+
 /// Reads a source whose program is a shell script. The script can read the samples from its own directory.
 async fn read(file_name: &str, script: &str, settings: &str) -> Checked {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().expect("the test's setup works");
     let program = folder.path().join(file_name);
     // This user name is not valid UTF-8.
     fs::write(folder.path().join("a"), [LMSTAT.as_bytes(), b"  \xe9t\xe9 h d (v1) (s/1 2), start Mon\n"].concat())
-        .unwrap();
-    fs::write(folder.path().join("i"), LMSTAT_I).unwrap();
-    fs::write(folder.path().join("rlm"), RLMSTAT).unwrap();
+        .expect("the test's setup works");
+    fs::write(folder.path().join("i"), LMSTAT_I).expect("the test's setup works");
+    fs::write(folder.path().join("rlm"), RLMSTAT).expect("the test's setup works");
     // Writing the script in this process could fail its start with ETXTBSY while another test forks.
     let text = format!("#!/bin/sh\ncd \"${{0%/*}}\"\n{script}\n");
     let mut writer = std::process::Command::new("/bin/sh");
-    assert!(writer.args(["-c", "printf %s \"$1\" >\"$0\""]).arg(&program).arg(text).status().unwrap().success());
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    let settings = toml::from_str(&format!("name = 's'\nprogram = {program:?}\n{settings}")).unwrap();
-    check_sources(vec![settings]).await.unwrap().remove(0)
+    assert!(
+        writer
+            .args(["-c", "printf %s \"$1\" >\"$0\""])
+            .arg(&program)
+            .arg(text)
+            .status()
+            .expect("the test's setup works")
+            .success()
+    );
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the test's setup works");
+    let settings =
+        toml::from_str(&format!("name = 's'\nprogram = {program:?}\n{settings}")).expect("the test's setup works");
+    check_sources(vec![settings]).await.expect("the test's setup works").remove(0)
 }
 
 const FLEXNET: &str = "kind = 'flexnet'\nserver = '27000@a; x'\n";
@@ -120,8 +156,8 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
     let lmutil = r#"case "$LC_ALL $*" in 'C lmstat -a -c 27000@a; x') cat a; exit 1 ;; 'C lmstat -i '*) cat i ;; esac"#;
     let checked = read("lmutil", lmutil, &format!("{FLEXNET}features = ['sim*']\nzone = 'Asia/Tokyo'")).await;
     assert_eq!(checked.state(), SourceState::Ok, "{}", checked.why);
-    let report = serde_json::json!(checked.report);
-    assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&27.into(), &40.into()));
+    let report = json!(checked.report);
+    assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&json!(27), &json!(40)));
     assert_eq!(report["meters"].as_array().unwrap().len(), 1);
     assert!(report["licenses"][1]["expires"].as_str().unwrap().starts_with("2099-12-31T15:00:00"), "{report}");
     assert_eq!(report["holders"]["hosts"]["simulator"]["ci-2"], 2);
