@@ -38,7 +38,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         name: "sources",
         filters: &[SEARCH],
         heads: &["Source", "Product", "State", "Last read"],
-        empty: "No sources yet. Add a [[source]] to an agent's settings to monitor Splunk, Elasticsearch or Redis Enterprise.",
+        empty: "No sources yet. Add a [[source]] to an agent's settings to monitor Splunk, Elasticsearch, Redis Enterprise, FlexNet or RLM.",
         ..List::default()
     };
     let sources = sources.section(visit, |source: &Source| {
