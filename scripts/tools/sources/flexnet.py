@@ -27,6 +27,7 @@ from sources.flexnet_server import FEATURE, REFUSED, Server, write_scripts
 
 SEATS = 20
 INTERVAL_SECONDS = 1
+LEASE_SECONDS = 30
 # The number of jobs that run or wait at a time, and the number of machines that they share.
 RUNNERS, HOSTS = 30, 8
 # On average, desktops want this many seats, each for this long.
@@ -176,6 +177,8 @@ def soak(home: Path, binary: Path, count: int, seed: int) -> None:
         for trial in queues:
             binding = ["--source", trial.name, "--feature", FEATURE, "--spare", trial.spare]
             done(cluster.members[0].command("seat", "bind", trial.name, *binding))
+            # The default lease at this speed. It frees a seat that could not be returned during the election.
+            done(cluster.members[0].command("seat", "rules", trial.name, "--lease", f"{LEASE_SECONDS}s"))
         say(f"running {count} jobs against each server, with seed {seed}")
         runs = [threading.Thread(target=trial.run, args=(jobs,)) for trial in trials]
         for thread in runs:
@@ -185,8 +188,16 @@ def soak(home: Path, binary: Path, count: int, seed: int) -> None:
             thread.join()
         print("\n".join(trial.summary() for trial in trials))
         problems = [problem for trial in trials for problem in trial.problems()]
-        if left := cluster.by_rank()[0].ask("GET", "sessions").json()["items"]:
-            problems.append(f"{len(left)} sessions outlived their jobs")
+        for trial in queues:
+            lines = (home / f"{trial.name}.log").read_text(encoding="utf-8").splitlines()
+            for line in [line for line in lines if "warning" in line or "error" in line][:5]:
+                say(f"{trial.name}: {line}")
+        leader = cluster.by_rank()[0]
+        local.wait_for(
+            "no session is left",
+            2 * LEASE_SECONDS,
+            lambda: (not (left := leader.ask("GET", "sessions")).json()["items"], left.text),
+        )
         if problems:
             raise Problem("\n".join(problems))
 
