@@ -215,7 +215,7 @@ impl Worker {
         loop {
             match orders.recv_timeout(self.flush_policy.write) {
                 Ok(Order::Snapshot(dir, done)) => {
-                    let made = self.flush().and_then(|position| {
+                    let made = self.flush_all().and_then(|position| {
                         self.shared.journal.with_db(|db| db.snapshot_to(&dir))?;
                         Ok(position)
                     });
@@ -223,7 +223,7 @@ impl Worker {
                 }
                 Ok(Order::Checkpoint) => self.checkpoint(),
                 Ok(Order::Stop) => {
-                    if let Err(error) = self.flush() {
+                    if let Err(error) = self.flush_all() {
                         tracing::error!(%error, "the final flush failed; the next start will replay more of the log");
                     }
                     return;
@@ -274,11 +274,21 @@ impl Worker {
         self.shared.counters.log_bytes() + self.checkpoint_offset
     }
 
+    /// Writes new records and membership changes. Log entries that produced neither are replayed after a crash instead,
+    /// so that the blank entries of an idle cluster do not create a table with every flush. The hourly state digest is
+    /// a record, which limits that replay.
     fn write(&mut self) -> Result<(), Unreadable> {
-        if self.written.as_ref().is_none_or(|written| written.log != self.shared.journal.position().log) {
+        let now = self.shared.journal.position();
+        if self.written.as_ref().is_none_or(|written| written.seq != now.seq || written.membership != now.membership) {
             self.written = Some(self.shared.journal.write_tail()?);
         }
         Ok(())
+    }
+
+    /// Flushes everything that has been applied, including log entries that produced no record.
+    fn flush_all(&mut self) -> Result<Position, Unreadable> {
+        self.written = Some(self.shared.journal.write_tail()?);
+        self.flush()
     }
 
     fn flush(&mut self) -> Result<Position, Unreadable> {

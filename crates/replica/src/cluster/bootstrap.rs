@@ -136,9 +136,11 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
 /// would find the old cluster id and refuse to restart. No node can join until this has finished.
 async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
     let index = shared.published.newest().index();
-    let flushed = shared.flusher.flushed.subscribe().wait_for(|flushed| *flushed >= index).await.map(|_flushed| ());
-    flushed.map_err(|_ended| failed("the node is stopping"))?;
-    while shared.phase.borrow().runs() && !background::renew_snapshot(shared, raft).await {}
+    while shared.phase.borrow().runs() {
+        if background::renew_snapshot(shared, raft).await && shared.snapshots.index() >= Some(index) {
+            break;
+        }
+    }
     raft.trigger().purge_log(index).await.map_err(failed)
 }
 

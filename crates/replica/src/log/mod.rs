@@ -41,6 +41,10 @@ pub type LogId = LogIdOf<TypeConfig>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
 pub(crate) type Vote = VoteOf<TypeConfig>;
 
+/// Default for [`LogOptions::move_interval`]. Each entry of an idle cluster takes a whole page of the WAL, about 6 MB in
+/// this time, and would otherwise fill the file within a day.
+const MOVE_INTERVAL: Duration = Duration::from_secs(30 * 60);
+
 /// Called with the time it took to make each group of writes durable.
 pub type SyncObserver = Arc<dyn Fn(Duration) + Send + Sync>;
 
@@ -60,13 +64,15 @@ pub struct LogOptions {
     pub cache_bytes: usize,
     /// True to use the WAL format with a random record marker, which version 0.1 cannot read.
     pub is_wal_marked: bool,
+    /// Interval at which old entries are moved to the database even if the WAL has room.
+    pub move_interval: Duration,
     /// Called with the duration of each sync, for the metrics.
     pub on_sync: Option<SyncObserver>,
 }
 
 impl Default for LogOptions {
     fn default() -> Self {
-        Self { cache_bytes: cache::CACHE_BYTES, is_wal_marked: false, on_sync: None }
+        Self { cache_bytes: cache::CACHE_BYTES, is_wal_marked: false, move_interval: MOVE_INTERVAL, on_sync: None }
     }
 }
 

@@ -2,8 +2,8 @@
 //! the changes. Syncing on the replica's thread would reduce throughput by 11-15% and let a slow disk block reads.
 //!
 //! WAL records contain the entries themselves, which normally stay in the WAL and the cache until they are purged. The
-//! oldest entries are moved to the database only if the WAL fills up before a purge, and the WAL releases them once
-//! the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
+//! oldest entries are moved to the database at long intervals and when the WAL is nearly full. The WAL releases them
+//! once the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
 
 use std::io;
 use std::mem;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
@@ -25,7 +25,7 @@ use crate::types::{TypeConfig, encoding};
 /// Maximum size of a WAL record without its entries.
 const RECORD_OVERHEAD_BYTES: usize = 512;
 
-/// Maximum bytes moved to the database in one step when the WAL is nearly full. Appends are blocked during a step.
+/// Maximum bytes moved to the database in one step. Appends are blocked during a step.
 const DATABASE_WRITE_BYTES: usize = 4 << 20;
 
 /// Maximum number of queued jobs. This exceeds what openraft keeps in flight, so senders block only if the disk hangs.
@@ -85,7 +85,9 @@ impl LogWriter {
     ) -> Result<Self, StoreError> {
         let (jobs, inbox) = mpsc::sync_channel(MAX_QUEUED_JOBS);
         let path = wal.path().to_owned();
-        let mut worker = Worker { shared, wal, last_record, is_flushing: false, on_sync: options.on_sync };
+        let LogOptions { move_interval, on_sync, .. } = options;
+        let mut worker =
+            Worker { shared, wal, last_record, is_flushing: false, move_interval, moved: Instant::now(), on_sync };
         let thread = thread::Builder::new().name("log-sync".to_owned()).spawn(move || worker.run(&inbox));
         let thread = thread.map_err(|error| StoreError::Refused {
             doing: "start a thread for",
@@ -132,6 +134,9 @@ struct Worker {
     last_record: WalRecord,
     /// True while the database is flushing entries that the WAL can release afterwards.
     is_flushing: bool,
+    move_interval: Duration,
+    /// The last time that the idle writer moved entries to the database.
+    moved: Instant,
     on_sync: Option<SyncObserver>,
 }
 
@@ -273,7 +278,8 @@ impl Worker {
         if mem::take(&mut self.is_flushing) {
             self.release_flushed();
         }
-        if self.wal.is_filling() {
+        if self.wal.is_filling() || self.moved.elapsed() >= self.move_interval {
+            self.moved = Instant::now();
             self.is_flushing = self.write_oldest().and_then(|_| self.flush(LogDb::begin_flush)).is_ok();
         }
     }

@@ -24,9 +24,11 @@ fn applied(node: &Node) -> u64 {
     *node.cluster.parts().published.applied().borrow()
 }
 
-async fn flushed(node: &Node) {
-    let applied = applied(node);
-    node.cluster.parts().flusher.flushed.subscribe().wait_for(|flushed| *flushed >= applied).await.unwrap();
+/// Sends a report and waits until it is flushed.
+async fn report_and_flush(node: &Node, sequence: u64) {
+    let before = applied(node);
+    reports(node, sequence..=sequence).await;
+    node.cluster.parts().flusher.flushed.subscribe().wait_for(|flushed| *flushed > before).await.unwrap();
 }
 
 /// Flips a bit in the largest table, which holds rows. A second call repairs it.
@@ -43,6 +45,30 @@ fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).map_or(true, |mut files| files.next().is_none())
 }
 
+/// The short form of `scripts/soak idle`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blank_entries_are_not_flushed_but_survive_a_crash_and_reach_a_snapshot() {
+    let fixture = Fixture::with(FlushPolicy { keep_log_bytes: u64::MAX, ..hurried() });
+    let node = fixture.first().await;
+    report_and_flush(&node, 1).await;
+    let busy = applied(&node);
+    until("it commits blank entries", || applied(&node) >= busy + 2).await;
+    let idle = applied(&node);
+    assert!(node.replica.stats().unwrap().flushed < idle);
+
+    node.cluster.abandon().await;
+    let node = fixture.restart(&node);
+    node.wait_until_serving().await;
+    assert!(applied(&node) > idle);
+    assert_eq!(node.used("s1").await, 10);
+
+    let busy = applied(&node);
+    until("it commits a blank entry", || applied(&node) > busy).await;
+    drop(node.replica.backup().await.unwrap());
+    assert!(node.replica.stats().unwrap().flushed > busy);
+    node.replica.stop().await;
+}
+
 /// The short form of `scripts/soak age`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_backed_up() {
@@ -50,8 +76,7 @@ async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_back
     let mut nodes = fixture.three().await;
     for round in 0..3 {
         for sequence in round * 150 + 1..=(round + 1) * 150 {
-            reports(&nodes[0], sequence..=sequence).await;
-            flushed(&nodes[0]).await;
+            report_and_flush(&nodes[0], sequence).await;
         }
         let node = &mut nodes[round as usize];
         node.cluster.abandon().await;
