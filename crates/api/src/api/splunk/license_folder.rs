@@ -3,13 +3,19 @@
 //!
 //! Missing, forbidden and unreadable files all give the same error, so that clients cannot probe the disk.
 
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Read as _;
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 
 use quartermaster_types::text;
-use rustix::fs::{CWD, FileType, Mode, OFlags, fstat, openat};
+use rustix::fs::{CWD, FileType, Mode, OFlags, fstat, openat, readlinkat};
+use rustix::io::Errno;
+
+/// The maximum number of symbolic links in one path, as on Linux.
+const MAX_LINKS: usize = 40;
 
 /// The file cannot be read, whatever the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +42,37 @@ pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, Not
     if bytes.len() > most { Err(NotThere) } else { Ok(text.into_owned()) }
 }
 
-/// Opens the path one component at a time without following links, so that it cannot escape the folder even if files
-/// change concurrently. `openat2` does this in one call, but only on Linux, and systemd's `RestrictSUIDSGID` forbids it.
+/// Opens the path one component at a time, so that it cannot escape the folder even if files change concurrently.
+/// `openat2` does this in one call, but only on Linux, and systemd's `RestrictSUIDSGID` forbids it.
+///
+/// Links are resolved here rather than by the kernel, and only while they stay in the folder. Every file in a
+/// Kubernetes Secret or ConfigMap volume is such a link.
 fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
-    let folder = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
-    path.iter().try_fold(folder, |above, name| openat(&above, name, flags | OFlags::NOFOLLOW, Mode::empty()))
+    let root = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
+    let mut opened: Vec<OwnedFd> = Vec::new();
+    let mut remaining: Vec<OsString> = path.iter().rev().map(OsStr::to_owned).collect();
+    let mut links = 0;
+    while let Some(name) = remaining.pop() {
+        let parent = opened.last().unwrap_or(&root);
+        if name == ".." {
+            opened.pop().ok_or(Errno::XDEV)?;
+        } else if let Ok(target) = readlinkat(parent, name.as_os_str(), Vec::new()) {
+            links += 1;
+            if links > MAX_LINKS {
+                return Err(Errno::LOOP);
+            }
+            let mut target = Path::new(OsStr::from_bytes(target.as_bytes()));
+            if target.is_absolute() {
+                target = target.strip_prefix(folder).map_err(|_outside| Errno::XDEV)?;
+                opened.clear();
+            }
+            remaining.extend(target.iter().rev().filter(|part| *part != ".").map(OsStr::to_owned));
+        } else {
+            let next = openat(parent, name.as_os_str(), flags | OFlags::NOFOLLOW, Mode::empty())?;
+            opened.push(next);
+        }
+    }
+    opened.pop().ok_or(Errno::ISDIR)
 }
 
 /// The path relative to the folder, for a relative name or an absolute one inside the folder. Names with `..` have
@@ -58,6 +90,42 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn links_are_followed_only_while_they_stay_in_the_folder() {
+        let root = tempfile::tempdir().expect("a directory");
+        let folder = root.path().join("volume");
+        let version = folder.join("..2026_12_27_04_00_00.123");
+        fs::create_dir_all(version.join("sub")).expect("made");
+        fs::write(version.join("a.lic"), "text").expect("written");
+        fs::write(root.path().join("a.lic"), "secret").expect("written");
+        let link = |name: &str, target: &Path| symlink(target, folder.join(name)).expect("linked");
+        // The layout of a Secret volume.
+        link("..data", Path::new("..2026_12_27_04_00_00.123"));
+        link("a.lic", Path::new("..data/a.lic"));
+        link("sub", Path::new("..data/sub"));
+
+        link("sub/parent", Path::new("./../a.lic"));
+        link("sub/absolute", &folder.join("a.lic"));
+        link("here", Path::new("."));
+        for name in ["a.lic", "..data/a.lic", "sub/parent", "sub/absolute", "here/a.lic"] {
+            assert_eq!(read(&folder, name, 100).as_deref(), Ok("text"), "{name}");
+        }
+        for (name, target) in [
+            ("sub/relative", PathBuf::from("../../../a.lic")),
+            ("outside", root.path().join("a.lic")),
+            ("through", folder.join("../a.lic")),
+            ("from-here", PathBuf::from("here/../a.lic")),
+            ("dot", PathBuf::from("./../a.lic")),
+            ("out-and-back", PathBuf::from("../volume/a.lic")),
+            ("chain", PathBuf::from("outside")),
+            ("loop", PathBuf::from("loop")),
+            ("dangling", PathBuf::from("nothing")),
+        ] {
+            link(name, &target);
+            assert_eq!(read(&folder, name, 100), Err(NotThere), "{name}");
+        }
+    }
 
     #[test]
     fn only_regular_files_below_the_folder_are_read() {
