@@ -6,6 +6,7 @@ mod api;
 mod audit;
 mod backups;
 mod budgets;
+mod certificate_hosts;
 mod checksums;
 mod clocks;
 mod config;

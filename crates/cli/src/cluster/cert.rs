@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
 use quartermaster_server::config::NodeFile;
-use quartermaster_server::setup::{api_host, certificate_hosts, certify, is_authority_of, with_loopback};
+use quartermaster_server::setup::{IssuedHosts, NodeRef, api_host, certify, is_authority_of};
 use serde_json::json;
 
+use super::hosts;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure};
 
@@ -38,6 +39,9 @@ pub(crate) struct Cert {
     /// Host name or address to add to the API certificate; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Host name or address to drop from the API certificate, which otherwise keeps all of its names
+    #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',', conflicts_with_all = ["new_ca", "forget_old_ca"])]
+    removed_hosts: Vec<String>,
     /// Create a new CA in this directory instead of issuing certificates; its ca.pem also contains the old CA
     #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca"])]
     new_ca: Option<PathBuf>,
@@ -51,7 +55,9 @@ impl Cert {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         if let Some(dir) = &self.new_ca {
+            let issued = IssuedHosts::load(&self.operator_dir, &authority)?;
             authority.successor()?.write(dir)?;
+            issued.write(dir)?;
             return ca_written(context, dir, "both CAs");
         }
         if self.forget_old_ca {
@@ -61,25 +67,33 @@ impl Cert {
                 .say("create a backup now, and keep the old ca.pem: you need it to verify older backups and reports");
             return ca_written(context, &self.operator_dir, "only the new CA");
         }
-        let (node, dir, hosts) = match (self.data_dir, self.node, self.out_dir) {
+        let (node, file, dir) = match (&self.data_dir, self.node, &self.out_dir) {
             (Some(data_dir), _, _) => {
-                let file = NodeFile::read(&data_dir)?;
-                if !is_authority_of(&authority, &data_dir, &file) {
+                let file = NodeFile::read(data_dir)?;
+                if !is_authority_of(&authority, data_dir, &file) {
                     return Err(Failure::usage("the node and the CA belong to different clusters"));
                 }
-                let identity = data_dir.join("identity");
-                // A missing or damaged certificate is not an error here, because this command replaces it.
-                let present = NodeIdentity::load(&identity)
-                    .and_then(|old| quartermaster_replica::identity::hosts(&old.api.certificate));
-                let present = present.unwrap_or_default();
-                let host = api_host(&file.api)?;
-                (file.node, identity, certificate_hosts([present, self.hosts, vec![host]].concat(), &file.api)?)
+                (file.node, Some(file), data_dir.join("identity"))
             }
-            (None, Some(node), Some(dir)) if !self.hosts.is_empty() => (node, dir, with_loopback(self.hosts)),
-            _ => return Err(Failure::usage("--node requires --out-dir and at least one --host")),
+            (None, Some(node), Some(dir)) => (node, None, dir.clone()),
+            _ => return Err(Failure::usage("--node requires --out-dir")),
         };
+        let own = NodeRef { id: Some(node), name: file.as_ref().map(|file| file.name.as_str()) };
+        let mut earlier = IssuedHosts::load(&self.operator_dir, &authority)?.of(own);
+        earlier.extend(hosts_in(&dir, &authority, node).unwrap_or_default());
+        let mut required = self.hosts;
+        required.extend(file.as_ref().map(|file| api_host(&file.api)).transpose()?);
+        if earlier.is_empty() && required.is_empty() {
+            return Err(Failure::usage(format!("no host names are recorded for node {node}"))
+                .hint("pass --host for each name that clients use"));
+        }
+        if earlier.is_empty() {
+            hosts::warn_of_unknown(&node.to_string());
+        }
+        let hosts = hosts::choose(required, earlier, &self.removed_hosts)?;
         let identity = certify(&authority, node, &hosts)?;
         identity.write(&dir)?;
+        hosts::record(&self.operator_dir, &authority, own, &hosts);
         let expires = quartermaster_replica::identity::expires(&identity.api.certificate)?;
         let output = json!({ "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires });
         const FIELDS: [Field; 3] =
@@ -88,6 +102,14 @@ impl Cert {
         context.out.say("no restart is needed: the node loads new certificates within seconds");
         Ok(())
     }
+}
+
+/// Returns the hosts of the node's API certificate in `dir`. A missing or damaged certificate is not an error, because
+/// the command replaces it.
+fn hosts_in(dir: &Path, authority: &ClusterCa, node: u64) -> Option<Vec<String>> {
+    let old = NodeIdentity::load(dir).ok()?;
+    old.name().ok().filter(|name| name.node == node && authority.is_of(&name.cluster))?;
+    quartermaster_replica::identity::hosts(&old.api.certificate).ok()
 }
 
 fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failure> {

@@ -1,6 +1,7 @@
 //! `cluster`: creates a cluster, shows its state and changes its members.
 
 mod cert;
+mod hosts;
 mod init;
 mod next_step;
 mod prepare;

@@ -1,6 +1,6 @@
 //! `cluster prepare`: writes one file per node. The nodes use these files to form a cluster without a shared disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,11 +11,12 @@ use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
 use quartermaster_replica::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use quartermaster_server::setup::{
-    SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex, with_loopback,
+    IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
+    served_hosts,
 };
 use serde_json::{Value, json};
 
-use super::ticket;
+use super::{hosts, ticket};
 use crate::new_credential::revoke_ticket;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, files, prompt, status};
@@ -27,7 +28,8 @@ Examples:
   quartermaster cluster prepare --replace n2.example
 
 The first run creates the CA and the files for a new cluster. Later runs contact the cluster: a new
-host gets a file to join with, and an existing member gets a file with new certificates.";
+host gets a file to join with, and an existing member gets a file with new certificates, which keep
+the host names of the previous ones.";
 
 /// Lifetime of a new node's file.
 const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
@@ -35,11 +37,12 @@ const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
 const NOTICE_SECONDS: u32 = 10;
 const ADMIN: &str = "admin";
 
-const COLUMNS: [Field; 4] = [
+const COLUMNS: [Field; 5] = [
     ("NODE", "/node", Kind::Plain),
     ("API", "/api", Kind::Plain),
     ("FILE", "/file", Kind::Plain),
     ("TO", "/purpose", Kind::Plain),
+    ("HOSTS", "/hosts", Kind::Plain),
 ];
 
 #[derive(Debug, Args)]
@@ -66,6 +69,9 @@ pub(crate) struct Prepare {
     /// Additional host name for every API certificate, such as a load balancer's; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Host name to drop from the API certificates, which otherwise keep all of their names
+    #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',')]
+    removed_hosts: Vec<String>,
     /// Port on which the nodes serve the API
     #[arg(long, value_name = "PORT", default_value_t = 8089)]
     api_port: u16,
@@ -133,12 +139,15 @@ impl Prepare {
         let secret = Secret::new(random_hex(SECRET_BYTES)?);
         let authority = ClusterCa::create(&cluster)?;
         let mut rows = Vec::new();
+        let mut certified = Vec::new();
         for own in members {
-            let identity = certify(&authority, own.id, &self.certified_hosts(own, Vec::new())?)?;
+            let hosts = self.certified_hosts(own, Vec::new())?;
+            let identity = certify(&authority, own.id, &hosts)?;
             let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
             let ticket = Ticket { cluster, node: own.id, secret, members, identity };
             let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
-            rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose)?);
+            rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
+            certified.push((NodeRef::new(own.id, &own.name), hosts));
         }
         let password_file =
             self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
@@ -148,6 +157,9 @@ impl Prepare {
         }
         // The CA is written last, because once it exists the next run assumes that the cluster does too.
         authority.write(&self.operator_dir)?;
+        for (node, hosts) in certified {
+            hosts::record(&self.operator_dir, &authority, node, &hosts);
+        }
         let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
         let (operator, password) = (self.operator_dir.display(), password_file.display());
         context.out.say(&format!(
@@ -171,14 +183,13 @@ impl Prepare {
                 cluster.name
             )));
         }
+        let urls = cluster.members.iter().map(|member| member.api.clone()).chain(client.nodes()).collect();
+        let served = served_hosts(&authority, &urls).await?;
         let mut rows = Vec::new();
         for own in wanted {
             let member = cluster.members.iter().find(|member| member.name == own.name);
-            // Keep the host names of the previous certificate.
-            let earlier = Prepared::read(&self.file(&own.name)).ok().filter(|old| authority.is_of(&old.ticket.cluster));
-            let earlier = earlier
-                .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
-            let hosts = self.certified_hosts(&own, earlier.unwrap_or_default())?;
+            let earlier = self.earlier_hosts(&authority, &own.name, &cluster.members, &served)?;
+            let hosts = self.certified_hosts(&own, earlier)?;
             let (mut ticket, purpose) = match member {
                 Some(member) if !self.replace => {
                     let (cluster, secret) = (cluster.cluster_id.clone(), Secret::new(String::new()));
@@ -197,9 +208,10 @@ impl Prepare {
                 }
             };
             ticket.members.retain(|other| other.name != own.name);
+            hosts::record(&self.operator_dir, &authority, NodeRef::new(ticket.node, &own.name), &hosts);
             ticket.members.push(TicketMember { id: ticket.node, ..own });
             let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
-            match self.write(Prepared { ticket, bootstrap: None }, purpose) {
+            match self.write(Prepared { ticket, bootstrap: None }, purpose, &hosts) {
                 Ok(row) => rows.push(row),
                 Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
                 Err(failure) => return Err(failure),
@@ -224,18 +236,48 @@ impl Prepare {
         })
     }
 
+    /// Returns the names in the node's previous certificates. The record alone is not enough, because versions before
+    /// 0.4 do not keep it, and the operator directory may be an old copy.
+    fn earlier_hosts(
+        &self,
+        authority: &ClusterCa,
+        name: &str,
+        members: &[Member],
+        served: &BTreeMap<u64, Vec<String>>,
+    ) -> Result<Vec<String>, Failure> {
+        let member = members.iter().find(|member| member.name == name);
+        let id = member.map(|member| member.id);
+        let recorded = IssuedHosts::load(&self.operator_dir, authority)?.of(NodeRef { id, name: Some(name) });
+        let in_file = Prepared::read(&self.file(name))
+            .ok()
+            .filter(|old| authority.is_of(&old.ticket.cluster))
+            .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
+        let in_use = id.and_then(|id| served.get(&id).cloned());
+        let mut earlier = [recorded, in_file.unwrap_or_default(), in_use.unwrap_or_default()].concat();
+        if earlier.is_empty() {
+            earlier = hosts::shared(served, members);
+            if let Some(member) = member {
+                hosts::warn_of_unknown(name);
+                earlier.push(api_host(&member.api)?);
+            }
+        }
+        Ok(earlier)
+    }
+
     fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
-        Ok(with_loopback([vec![api_host(&own.api)?], self.hosts.clone(), earlier].concat()))
+        hosts::choose([vec![api_host(&own.api)?], self.hosts.clone()].concat(), earlier, &self.removed_hosts)
     }
 
     fn file(&self, name: &str) -> PathBuf {
         self.out_dir.join(format!("{name}.node"))
     }
 
-    fn write(&self, prepared: Prepared, purpose: &str) -> Result<Value, Failure> {
+    fn write(&self, prepared: Prepared, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
         let (own, file) = (prepared.own().clone(), self.file(&prepared.own().name));
         prepared.write(&file)?;
-        Ok(json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose }))
+        Ok(
+            json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose, "hosts": hosts }),
+        )
     }
 }
 

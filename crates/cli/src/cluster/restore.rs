@@ -11,10 +11,13 @@ use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_replica::identity::ClusterCa;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node::{self, Member};
-use quartermaster_server::setup::{EmptyDir, certificate_hosts, certify, check_name, check_peer, write_node};
+use quartermaster_server::setup::{
+    EmptyDir, IssuedHosts, NodeRef, certificate_hosts, certify, check_name, check_peer, with_loopback, write_node,
+};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
+use super::hosts;
 use super::next_step::NewNode;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, backup, blocking, files};
@@ -48,7 +51,7 @@ pub(crate) struct Restore {
     /// URL at which clients reach this node
     #[arg(long, value_name = "URL")]
     api: String,
-    /// Host name or address for the API certificate; may be given several times [default: the host of --api]
+    /// Host name or address to add to those of the node's previous API certificate; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
     /// Revoke all tokens and logins; otherwise those that were revoked after the backup become valid again
@@ -56,12 +59,13 @@ pub(crate) struct Restore {
     end_tokens: bool,
 }
 
-const FIELDS: [Field; 5] = [
+const FIELDS: [Field; 6] = [
     ("Cluster", "/cluster_id", Kind::Plain),
     ("Restored from", "/restored_from", Kind::Plain),
     ("Last record", "/seq", Kind::Plain),
     ("Node", "/node", Kind::Plain),
     ("Data", "/data_dir", Kind::Plain),
+    ("Hosts", "/hosts", Kind::Plain),
 ];
 
 impl Restore {
@@ -145,13 +149,21 @@ impl Restore {
         });
         let answering = Handle::current().block_on(node::answering(members));
         let answering: Vec<String> = answering.into_iter().map(|old| format!("{} at {}", old.name, old.peer)).collect();
-        let identity = certify(&authority, id, hosts)?;
+        let namesakes = state.nodes.by_id.iter().filter(|(_, known)| *known.address.name == *self.node_name);
+        let former = NodeRef { id: namesakes.map(|(id, _)| *id).max(), name: Some(&self.node_name) };
+        let earlier = IssuedHosts::load(&self.operator_dir, &authority)?.of(former);
+        if earlier.is_empty() {
+            hosts::warn_of_unknown(&self.node_name);
+        }
+        let hosts = with_loopback([hosts.to_vec(), earlier].concat());
+        let identity = certify(&authority, id, &hosts)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
+        hosts::record(&self.operator_dir, &authority, NodeRef::new(id, &self.node_name), &hosts);
         let file = write_node(dir, &identity, &cluster, id, &first.address)?;
         Ok(json!({
             "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
             "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": id,
-            "data_dir": dir, "answering": answering,
+            "data_dir": dir, "answering": answering, "hosts": hosts,
         }))
     }
 }

@@ -9,10 +9,13 @@ use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_replica::identity::{ClusterCa, Ticket};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
-use quartermaster_server::setup::{EmptyDir, Grant, api_host, check_name, check_peer, with_loopback, write_joined};
+use quartermaster_server::setup::{
+    EmptyDir, Grant, NodeRef, api_host, check_name, check_peer, with_loopback, write_joined,
+};
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::hosts;
 use super::next_step::NewNode;
 use crate::print::{self, Field, Kind};
 use crate::warnings;
@@ -60,6 +63,7 @@ impl TicketArgs {
         if let Err(failure) = shown {
             return Err(new_credential::revoke_ticket(&client, ticket.node, failure).await);
         }
+        hosts::record(&self.operator_dir, &authority, NodeRef { id: Some(ticket.node), name: None }, &hosts);
         context.out.say(&format!("on the new node: quartermaster cluster join --ticket {} …", self.out.display()));
         Ok(())
     }

@@ -11,7 +11,7 @@ use rcgen::{
     KeyUsagePurpose, SigningKey as _, date_time_ymd,
 };
 
-use super::certificate::{PeerName, SUFFIX, common_name, public_key};
+use super::certificate::{API_NAME, PeerName, SUFFIX, common_name, public_key};
 use super::files::{make_private_dir, read, read_pem, remove, replace, write_new};
 use super::tls::certificates;
 use super::{IdentityError, Secret};
@@ -220,7 +220,7 @@ impl ClusterCa {
         if let Some(host) = hosts.iter().find(|host| is_reserved(host)) {
             return Err(IdentityError::Host(host.clone()));
         }
-        let name = format!("Quartermaster API of node {node}");
+        let name = format!("{API_NAME}{node}");
         self.issue(&name, hosts.to_vec(), &[ExtendedKeyUsagePurpose::ServerAuth])
     }
 

@@ -15,6 +15,8 @@ use super::tls::certificates;
 
 /// The last label of every node's name. It is not a public domain; only nodes get names under it.
 pub(super) const SUFFIX: &str = "quartermaster";
+/// Prefix of an API certificate's common name. The node's id follows.
+pub(super) const API_NAME: &str = "Quartermaster API of node ";
 
 /// The identity of a node, as stated in its certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,8 +109,18 @@ pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
 /// # Errors
 /// Fails if `pem` contains no certificate.
 pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
-    let der = first_certificate(pem)?;
-    let certificate = parse(&der)?;
+    hosts_of(&parse(&first_certificate(pem)?)?)
+}
+
+/// Returns the node id and the hosts of a DER certificate, or `None` if it is not a node's API certificate.
+#[must_use]
+pub fn api_names(der: &[u8]) -> Option<(u64, Vec<String>)> {
+    let certificate = parse(der).ok()?;
+    let node = certificate.subject().iter_common_name().next()?.as_str().ok()?.strip_prefix(API_NAME)?.parse().ok()?;
+    Some((node, hosts_of(&certificate).ok()?))
+}
+
+fn hosts_of(certificate: &X509Certificate<'_>) -> Result<Vec<String>, IdentityError> {
     let names =
         certificate.subject_alternative_name().map_err(|error| IdentityError::unusable("certificate", error))?;
     let host = |name: &GeneralName<'_>| match name {

@@ -18,13 +18,15 @@ use std::path::PathBuf;
 
 pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
-pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site};
+pub use certificate::{
+    PeerName, api_names, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site,
+};
 pub use files::NodeIdentity;
 pub use prepared::{Bootstrap, Prepared};
 use serde::{Deserialize, Serialize};
 pub use statement::{CurrentSigner, Signer, verify_signature, verify_statement};
 pub use ticket::{Ticket, TicketMember};
-pub use tls::{api_server, peer_client, peer_server};
+pub use tls::{api_client, api_server, peer_client, peer_server};
 
 /// An error involving keys or certificates.
 #[derive(Debug, thiserror::Error)]

@@ -52,6 +52,19 @@ pub fn peer_client(identity: &NodeIdentity) -> Result<Arc<ClientConfig>, Identit
     Ok(Arc::new(config))
 }
 
+/// Builds the configuration for a client of the API that trusts only the certificates in `ca`.
+///
+/// # Errors
+/// Fails if `ca` has no usable certificate.
+pub fn api_client(ca: &str) -> Result<Arc<ClientConfig>, IdentityError> {
+    let config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&version::TLS13])
+        .map_err(|error| IdentityError::unusable("TLS", error))?
+        .with_root_certificates(roots(ca)?)
+        .with_no_client_auth();
+    Ok(Arc::new(config))
+}
+
 /// Builds the configuration for the API: TLS 1.2 and 1.3, HTTP/2 and HTTP/1.1, no client certificate.
 ///
 /// # Errors

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 use super::dirs::{self, entries, mark, remove};
 use super::shared_dir::SharedDir;
 use super::{
-    Grant, NewCluster, SetupError, certificate_hosts, check_name, hash_password, is_authority_of, new_authority,
-    write_joined,
+    Grant, IssuedHosts, NewCluster, NodeRef, SetupError, certificate_hosts, check_name, hash_password, is_authority_of,
+    new_authority, with_loopback, write_joined,
 };
 use crate::config::{NodeConfig, NodeFile};
 use crate::node::{self, Member};
@@ -310,9 +310,17 @@ impl Plan {
     }
 
     async fn request_ticket(&self, client: &Client, authority: &ClusterCa) -> Result<Ticket, SetupError> {
+        let (operator_dir, name) = (self.setup.operator(), &self.own.node.name);
+        let earlier = IssuedHosts::load(&operator_dir, authority)?.of(NodeRef { id: None, name: Some(name) });
+        let hosts = with_loopback([self.own.hosts.clone(), earlier].concat());
         let grant = Grant::request(client, TICKET_TTL).await?;
         let node = grant.granted.node;
-        let ticket = grant.into_ticket(authority, &self.own.hosts);
+        let ticket = grant.into_ticket(authority, &hosts);
+        if ticket.is_ok()
+            && let Err(error) = IssuedHosts::record(&operator_dir, authority, NodeRef::new(node, name), &hosts)
+        {
+            tracing::warn!(%error, "cannot record the host names of this node's certificate");
+        }
         if ticket.is_err()
             && let Err(error) = client.revoke_ticket(node).await
         {

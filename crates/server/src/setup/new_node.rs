@@ -8,7 +8,7 @@ use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::name::Name;
 use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Ticket};
 
-use super::{SetupError, check_admin, check_name, check_peer, check_zone, dirs};
+use super::{IssuedHosts, NodeRef, SetupError, check_admin, check_name, check_peer, check_zone, dirs};
 use crate::config::NodeFile;
 use crate::node::{self, Member};
 
@@ -44,6 +44,7 @@ impl NewCluster {
     pub fn write(&self, authority: &ClusterCa, password: Name) -> Result<NodeFile, SetupError> {
         let identity = certify(authority, FIRST_NODE, &self.hosts)?;
         authority.write(&self.operator_dir)?;
+        IssuedHosts::record(&self.operator_dir, authority, NodeRef::new(FIRST_NODE, &self.node.name), &self.hosts)?;
         let first = InitCluster {
             cluster_id: authority.cluster().into(),
             name: self.name.as_str().into(),
