@@ -49,7 +49,8 @@ def single_node() -> None:
 def campaign(folder: Path) -> None:
     engine.toolchain_stand_in(folder)
     clone = folder / "clone"
-    run("sh", "-c", 'umask 077; git clone --quiet "$0" "$1"', ROOT, clone)
+    # Git converts line endings by default on Windows.
+    run("sh", "-c", 'umask 077; git clone --quiet --config core.autocrlf=true "$0" "$1"', ROOT, clone)
     os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
     # Without BuildKit, images that are built at the same time share no layer.
     os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
