@@ -2,7 +2,7 @@
 templates: [alertmanager.tmpl]
 route:
   receiver: mail
-  group_by: [cluster, alertname]
+  group_by: [cluster, namespace, service, alertname]
   repeat_interval: 24h
 receivers:
   - name: mail

@@ -2,13 +2,13 @@
 templates: [alertmanager.tmpl]
 route:
   receiver: slack
-  group_by: [cluster, alertname]
+  group_by: [cluster, namespace, service, alertname]
   repeat_interval: 24h
 receivers:
   - name: slack
     slack_configs:
       - api_url_file: /run/secrets/slack.url
         send_resolved: true
-        title: '{{ .CommonLabels.alertname }} in {{ .CommonLabels.cluster }}: {{ .Status }}'
+        title: '{{ .CommonLabels.alertname }} in {{ template "quartermaster.cluster" . }}: {{ .Status }}'
         # Labels can contain user input, and Slack treats `<` as the start of a link or mention.
         text: '{{ template "quartermaster.slack" . }}'

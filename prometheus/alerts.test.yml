@@ -2,6 +2,9 @@
 #
 # In most tests the cluster `bad` has a problem and `good` has nearly the same numbers without it. An alert must then name
 # `bad` only.
+#
+# `scripts/tool packages.alerts` also runs each test that uses the `cluster` label with the Prometheus Operator's labels
+# instead, next to other releases and with pods that are missing as targets.
 rule_files: [alerts.rules.yml]
 evaluation_interval: 1m
 # Without this the groups run in random order and the annotations are one step off now and then.
@@ -287,6 +290,12 @@ tests:
       - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="over"}', values: '10x20' }
       - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="rest"}', values: '3x20' }
       - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="rest"}', values: '0x20' }
+    promql_expr_test:
+      - expr: quartermaster:pool_used:ratio
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'quartermaster:pool_used:ratio{job="quartermaster",cluster="c1",stack="enterprise",pool="full"}', value: 1 }
+          - { labels: 'quartermaster:pool_used:ratio{job="quartermaster",cluster="c1",stack="enterprise",pool="over"}', value: 1.2 }
     alert_rule_test:
       - eval_time: 10m
         alertname: PoolOverQuota
@@ -531,6 +540,34 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster }
             exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/monitoring.md#insufficientmembers }
+  - name: one of five pods is pending, and therefore not a target
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-0",instance="10.0.0.0:8091"}', values: '1x30' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-0",instance="10.0.0.0:8091"}', values: '5x30' }
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-1",instance="10.0.0.1:8091"}', values: '1x30' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-1",instance="10.0.0.1:8091"}', values: '5x30' }
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-2",instance="10.0.0.2:8091"}', values: '1x30' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-2",instance="10.0.0.2:8091"}', values: '5x30' }
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-3",instance="10.0.0.3:8091"}', values: '1x30' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-3",instance="10.0.0.3:8091"}', values: '5x30' }
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-5",instance="10.0.0.5:8091"}', values: '1x30' }
+      - { series: 'quartermaster_raft_state{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-5",instance="10.0.0.5:8091",state="learner"}', values: '1x30' }
+    alert_rule_test:
+      - { eval_time: 8m, alertname: MemberDown }
+      - eval_time: 12m
+        alertname: MemberDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, namespace: prod, service: qm-peers }
+            exp_annotations: { summary: Prometheus has no target for 1 of the voters, runbook_url: docs/monitoring.md#memberdown }
+      - { eval_time: 12m, alertname: InsufficientMembers }
+  - name: a release that starts to set the cluster label has not lost its targets
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quartermaster",namespace="prod",service="qm-peers",pod="qm-0",instance="10.0.0.0:8091"}', values: '1x5 stale' }
+      - { series: 'up{job="quartermaster",cluster="eu-1",namespace="prod",service="qm-peers",pod="qm-0",instance="qm-0"}', values: '_x6 1x20' }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: InsufficientMembers }
   - name: half of four members are down, two of five
     interval: 1m
     input_series:

@@ -1,14 +1,13 @@
 """Makes Grafana's dashboards from grafana/boards.toml.
 
 boards.py write    writes grafana/dashboards
-boards.py check    they are up to date, promtool reads each query, and what they name exists
+boards.py check    they are up to date, promtool reads each query, what they name exists, and none of them
+                   reads another cluster or turns missing data into a result
 """
 
 import argparse
 import json
 import re
-import subprocess
-import tempfile
 import urllib.parse
 import urllib.request
 from dataclasses import dataclass, field
@@ -17,16 +16,23 @@ from typing import Any
 
 from compat import parse_toml
 
+from packages.promql import IDENTITY, promtool, selectors, series
+
 ROOT = Path(__file__).resolve().parents[3]
 FOLDER = ROOT / "grafana/dashboards"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
-CLUSTER = 'job="$job",cluster="$cluster"'
+CLUSTER = ",".join(f'{label}="${label}"' for label in IDENTITY)
+"""Grafana leaves a variable empty if no series has its label, and an empty value matches a missing label."""
+NOTHING = -1
+"""The value that a panel shows as its `empty` text."""
 LEADER = "(qm_raft_is_leader{S} == 1 and qm_raft_has_leader{S} == 1)"
 """A leader that was cut off still says that it leads."""
 CONSOLE = {"type": "link", "title": "Console", "url": "${console:raw}/", "targetBlank": True}
 COLUMNS, HEIGHT = 24, 7
-SAMPLES = {"$job": "quartermaster", "$cluster": "demo", "$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
+SAMPLES = {"$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
 """What Grafana would put into the queries."""
+DEMO = {"job": "quartermaster", "cluster": "demo"}
+RELEASE = {"job": "quartermaster", "namespace": "prod", "service": "qm-peers"}
 
 Json = dict[str, Any]
 LAST = {"reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False}}
@@ -62,6 +68,8 @@ class Panel:
     style: str = "lines"
     interval: str = ""
     empty: str = ""
+    known: str = "LEADER"
+    unknown: str = "unknown"
     history: int = 0
     span: str = ""
     whole: bool = False
@@ -81,11 +89,26 @@ def panels() -> list[Panel]:
 def expanded(query: str) -> str:
     query = re.sub(r"leader\((.+?) by ([\w, ]*)\)", r"max by (\2) (\1 and on (instance) LEADER)", query)
     query = query.replace("LEADER", LEADER).replace("{N", '{S,instance=~"$instance"')
+    query = query.replace("by (instance", "by (pod, instance")
     return query.replace("{S", "{" + CLUSTER).replace("qm_", "quartermaster_")
 
 
-def filled(query: str) -> str:
-    return re.sub(r"\$\w+", lambda found: SAMPLES[found[0]], expanded(query))
+def filled(query: str, cluster: dict[str, str] = DEMO) -> str:
+    values = SAMPLES | {f"${label}": cluster.get(label, "") for label in IDENTITY}
+    return re.sub(r"\$\w+", lambda found: values[found[0]], expanded(query))
+
+
+def queries(panel: Panel) -> dict[str, str]:
+    """The panel's queries by legend. With `empty`, they tell a result that is known to be empty from missing data."""
+    if not panel.empty:
+        return panel.query
+    made = {}
+    for legend, query in panel.query.items():
+        nothing = f"{NOTHING} * group({panel.known})"
+        for label in re.findall(r"{{(\w+)}}", legend):
+            nothing = f'label_replace({nothing}, "{label}", " ", "", "")'
+        made[legend] = f"({query}) or on () {nothing}"
+    return made
 
 
 def link(page: str) -> Json:
@@ -97,13 +120,20 @@ def field_config(panel: Panel) -> Json:
     colors = [{"value": value, "color": color} for value, color in zip(steps[::2], steps[1::2], strict=True)]
     defaults: Json = {"unit": panel.unit, "thresholds": {"mode": "absolute", "steps": colors}, "color": {"mode": "thresholds"}}
     overrides = []
+    defaults["noValue"] = panel.unknown
+    mappings: list[Json] = []
+    if panel.kind in ("stat", "gauge", "bargauge"):
+        # The text would otherwise get the color of the lowest threshold, which is usually green.
+        mappings.append({"type": "special", "options": {"match": "null+nan", "result": {"text": panel.unknown, "color": "text"}}})
     if panel.empty:
-        defaults["noValue"] = panel.empty
+        mappings.append({"type": "value", "options": {str(NOTHING): {"text": panel.empty, "color": "text"}}})
     if panel.whole:
         defaults["decimals"] = 0
     if panel.words:
         words = {str(value): {"text": word, "color": colors[value]["color"]} for value, word in enumerate(panel.words)}
-        defaults["mappings"] = [{"type": "value", "options": words}]
+        mappings.append({"type": "value", "options": words})
+    if mappings:
+        defaults["mappings"] = mappings
     if panel.kind in ("gauge", "bargauge"):
         # Without a display name, a single series has no label.
         defaults |= {"min": 0, "max": 1, "displayName": re.sub(r"{{(\w+)}}", r"${__field.labels.\1}", next(iter(panel.query)))}
@@ -126,7 +156,14 @@ def field_config(panel: Panel) -> Json:
         value = {"unit": panel.unit, "displayName": next(iter(panel.query)), "custom.cellOptions": {"type": "color-text"}}
         properties = [{"id": name, "value": setting} for name, setting in value.items()]
         overrides.append({"matcher": {"id": "byType", "options": "number"}, "properties": properties})
+        # A row without a label, such as a license without an owner, is not unknown.
+        overrides.append({"matcher": {"id": "byType", "options": "string"}, "properties": [{"id": "noValue", "value": "-"}]})
     return {"defaults": defaults, "overrides": overrides}
+
+
+def with_pod(legend: str) -> str:
+    """On Kubernetes, `instance` is only the pod's current address."""
+    return legend.replace("{{instance}}", "{{pod}} {{instance}}")
 
 
 def panel_json(panel: Panel) -> Json:
@@ -140,8 +177,8 @@ def panel_json(panel: Panel) -> Json:
         "links": [link(panel.manual)],
         "datasource": SOURCE,
         "targets": [
-            {"refId": chr(ord("A") + number), "expr": expanded(query), "legendFormat": legend, **target}
-            for number, (legend, query) in enumerate(panel.query.items())
+            {"refId": chr(ord("A") + number), "expr": expanded(query), "legendFormat": with_pod(legend), **target}
+            for number, (legend, query) in enumerate(queries(panel).items())
         ],
         "fieldConfig": field_config(panel),
         "options": dict(OPTIONS[panel.kind]),
@@ -168,7 +205,7 @@ def variables(by_node: bool) -> list[Json]:
     return [
         {"type": "datasource", "name": "datasource", "label": "Data source", "query": "prometheus", "refresh": 1},
         label("job", "Job", "") | {"query": "label_values(quartermaster_build_info, job)"},
-        label("cluster", "Cluster", 'job="$job"'),
+        *(label(name, name.title(), ",".join(CLUSTER.split(",")[:at])) for at, name in enumerate(IDENTITY) if at),
         *([label("instance", "Node", CLUSTER) | every] if by_node else []),
         {"type": "textbox", "name": "console", "label": "Console", "query": "https://127.0.0.1:8089/ui"},
     ]
@@ -221,12 +258,37 @@ def mistakes(panel: Panel, metrics: str) -> list[str]:
     headings = re.findall(r"^#+ (.*)", (ROOT / "docs" / page).read_text(encoding="utf-8"), re.MULTILINE)
     anchors = ["", *(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings)]
     wrong = [] if anchor in anchors else [f"the manual has no {panel.manual}"]
-    for name, selector in re.findall(r"(quartermaster_\w+)({.*?})?", expanded(" ".join(panel.query.values()))):
-        if f'"{name.removesuffix("_bucket")}"' not in metrics:
+    if panel.empty and panel.kind in ("timeseries", "state-timeline"):
+        wrong.append("a graph cannot show the text of `empty`")
+    for name, selector in selectors(expanded(" ".join(queries(panel).values()))):
+        if name.startswith("quartermaster_") and f'"{name.removesuffix("_bucket")}"' not in metrics:
             wrong.append(f"there is no metric {name}")
         if CLUSTER not in selector:
             wrong.append(f"{name} is read of all clusters")
     return [f"{panel.title}: {one}" for one in wrong]
+
+
+def missing_data_tests() -> list[Json]:
+    """Tests for promtool, in which one release has little or no data, and its neighbors have every metric."""
+    every = [query for panel in panels() for query in queries(panel).values()]
+    names = {name for query in every for name, _ in selectors(expanded(query))}
+    neighbors = [RELEASE | {"namespace": "staging"}, RELEASE | {"service": "other-peers"}, RELEASE | {"job": "other"}, DEMO]
+    node = {"instance": "n1", "alertstate": "firing"}
+    others = [{"series": series(name, labels | node), "values": "1x10"} for name in sorted(names) for labels in neighbors]
+
+    def test(title: str, own: dict[str, int], expected: dict[str, list[Json]]) -> Json:
+        inputs = [{"series": series(name, RELEASE | {"instance": "n1"}), "values": f"{own[name]}x10"} for name in own]
+        checks = [{"expr": filled(query, RELEASE), "eval_time": "5m", "exp_samples": expected[query]} for query in expected]
+        return {"name": title, "interval": "1m", "input_series": others + inputs, "promql_expr_test": checks}
+
+    of_leader = [query for panel in panels() if panel.empty and panel.known == "LEADER" for query in queries(panel).values()]
+    cut_off = {"quartermaster_raft_is_leader": 1, "quartermaster_raft_has_leader": 0}
+    nothing: list[Json] = [{"labels": "{}", "value": NOTHING}]
+    return [
+        test("without data, every panel is unknown", {}, dict.fromkeys(every, [])),
+        test("without a leader, nothing is known to be empty", cut_off, dict.fromkeys(of_leader, [])),
+        test("with a leader, it is", dict.fromkeys(cut_off, 1), {f"sum({query})": nothing for query in of_leader}),
+    ]
 
 
 def check(texts: dict[Path, str]) -> None:
@@ -234,14 +296,7 @@ def check(texts: dict[Path, str]) -> None:
     wrong = [one for panel in panels() for one in mistakes(panel, metrics)]
     if texts != {path: path.read_text(encoding="utf-8") for path in FOLDER.iterdir()}:
         wrong.append("grafana/dashboards is out of date: run scripts/tool packages.boards write")
-    queries = [query for panel in panels() for query in panel.query.values()]
-    rules = [{"record": f"query{number}", "expr": filled(query)} for number, query in enumerate(queries)]
-    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
-        json.dump({"groups": [{"name": "boards", "rules": rules}]}, file)
-        file.flush()
-        done = subprocess.run(["promtool", "check", "rules", file.name], capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        wrong.append(done.stdout + done.stderr)
+    wrong += promtool({"tests": missing_data_tests()})
     if wrong:
         raise SystemExit("\n".join(f"error: {one}" for one in wrong))
 
