@@ -18,8 +18,11 @@ ARG QM_PROFILE=optimized
 COPY --from=plan /plan/dependencies .
 RUN scripts/build
 COPY . .
+# Without this argument, the binary's revision comes from .git/HEAD.
+ARG QM_REVISION
 # cargo compares modification times, and the skeleton's files may be newer than the real sources.
-RUN find build.rs src crates -type f -exec touch {} + && scripts/tool packages.image /image
+RUN find build.rs src crates -type f -exec touch {} + \
+    && QUARTERMASTER_REVISION=$QM_REVISION scripts/tool packages.image /image
 
 # The images. `scripts/stack` reuses the rest of this file, and fills /image from a locally built binary.
 FROM scratch AS base
@@ -27,8 +30,13 @@ FROM scratch AS base
 COPY --from=build /image/node /
 USER 65532:65532
 VOLUME /data
+# A label cannot be computed during the build. `scripts/test` checks that this version is the binary's.
+ARG QM_VERSION=0.4.0
+ARG QM_REVISION
 LABEL org.opencontainers.image.title="Quartermaster" \
       org.opencontainers.image.description="A high-availability license master" \
+      org.opencontainers.image.version="$QM_VERSION" \
+      org.opencontainers.image.revision="$QM_REVISION" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 # Sample data and load, for docker-compose.yml.

@@ -4,6 +4,7 @@ The same input gives the same bytes, so that a second build replaces no containe
 """
 
 import io
+import json
 import re
 import shutil
 import subprocess
@@ -31,6 +32,18 @@ def program(path: Path) -> Files:
 def notices(*packages: str) -> Files:
     paths = [f"usr/share/doc/{package}/copyright" for package in packages]
     return {path: (Path("/", path).read_bytes(), 0o644) for path in paths if Path("/", path).exists()}
+
+
+def package_list(*packages: str) -> Files:
+    """Tells scanners which Debian packages the libraries come from, in the layout of distroless images."""
+    if not shutil.which("dpkg-query"):
+        return {}
+    files = {"etc/os-release": (Path("/etc/os-release").read_bytes(), 0o644)}
+    for package in packages:
+        status = subprocess.run(["dpkg-query", "--status", package], capture_output=True, check=False)
+        if status.returncode == 0:
+            files[f"var/lib/dpkg/status.d/{package}"] = (status.stdout, 0o644)
+    return files
 
 
 def write_archive(path: Path, files: Files, writable: tuple[str, ...] = ()) -> None:
@@ -61,6 +74,7 @@ def node_files(package: Path) -> Files:
         f"usr/{doc}/third-party-licenses.gz": (package / doc / "third-party-licenses.gz").read_bytes(),
     }
     files = program(package / "bin/quartermaster") | notices("libc6", "libstdc++6", "ca-certificates")
+    files |= package_list("libc6", "libgcc-s1", "libstdc++6", "ca-certificates")
     return files | {path: (text, 0o644) for path, text in texts.items()}
 
 
@@ -71,22 +85,24 @@ def demo_files() -> Files:
     return files
 
 
-def make(tarball: Path, out: Path) -> None:
-    """Writes node.tar and demo.tar, from the tarball of scripts/package."""
+def make(tarball: Path, out: Path) -> dict[str, str]:
+    """Writes node.tar and demo.tar, from the tarball of scripts/package. Returns the build arguments for their labels."""
     with tempfile.TemporaryDirectory() as package:
         subprocess.run(["tar", "-xzf", tarball, "-C", package, "--strip-components=1"], check=True)
         node = node_files(Path(package))
+        about = json.loads(subprocess.check_output([Path(package, "bin/quartermaster"), "version", "-o", "json"]))
     out.mkdir(parents=True, exist_ok=True)
     write_archive(out / "node.tar", node, writable=("data", "setup", "backups", "tmp"))
     write_archive(out / "demo.tar", {path: file for path, file in demo_files().items() if path not in node})
+    return {"QM_VERSION": about["version"], "QM_REVISION": about["revision"]}
 
 
-def build(out: Path, *flags: str) -> None:
+def build(out: Path, *flags: str) -> dict[str, str]:
     """Makes the package first."""
     with tempfile.TemporaryDirectory() as folder:
         if subprocess.run(["env", "QM_FORMATS=tarball", ROOT / "scripts/package", *flags, folder], check=False).returncode:
             raise SystemExit("error: the package could not be made")
-        make(next(Path(folder).glob("*.tar.gz")), out)
+        return make(next(Path(folder).glob("*.tar.gz")), out)
 
 
 if __name__ == "__main__":

@@ -40,7 +40,9 @@ def check_compose() -> None:
 
 def check(tarball: Path, work: Path) -> None:
     check_compose()
-    image.make(tarball, work)
+    version = image.make(tarball, work)["QM_VERSION"]
+    steps = (image.ROOT / "Dockerfile").read_text(encoding="utf-8")
+    expect(f"ARG QM_VERSION={version}\n" in steps, f"QM_VERSION in the Dockerfile is not {version}")
     with tarfile.open(work / "node.tar") as archive:
         writable = {entry.name for entry in archive if entry.uid != 0 or entry.mode & 0o022}
     expect(writable == {"data", "setup", "backups", "tmp"}, f"the node can write to {writable}")

@@ -15,18 +15,34 @@ NAMES = ("licen", "copying", "notice", "copyright", "unlicense")
 CODE = {".c", ".cc", ".go", ".h", ".pl", ".py", ".rs", ".sh"}
 
 
-def linked(metadata: dict[str, Any]) -> list[dict[str, Any]]:
-    """The packages whose code the binary has: neither what builds it nor what tests it."""
+def read_metadata() -> dict[str, Any]:
+    """What cargo knows about the packages for this machine."""
+    host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
+    target = next(line.removeprefix("host: ") for line in host.splitlines() if line.startswith("host: "))
+    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode != 0:
+        raise SystemExit("error: cargo does not tell which libraries the binary has")
+    return dict(json.loads(done.stdout))
+
+
+def dependencies(metadata: dict[str, Any]) -> dict[str, list[str]]:
+    """The packages whose code the binary has, each with its dependencies: neither what builds it nor what tests it."""
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
-    seen: set[str] = set()
+    graph: dict[str, list[str]] = {}
     left = [metadata["resolve"]["root"]]
     while left:
         package = left.pop()
-        if package not in seen:
-            seen.add(package)
-            dependencies = nodes[package]["deps"]
-            left += [one["pkg"] for one in dependencies if any(kind["kind"] is None for kind in one["dep_kinds"])]
-    packages = [package for package in metadata["packages"] if package["id"] in seen and package["source"]]
+        if package not in graph:
+            graph[package] = [one["pkg"] for one in nodes[package]["deps"] if any(not kind["kind"] for kind in one["dep_kinds"])]
+            left += graph[package]
+    return graph
+
+
+def linked(metadata: dict[str, Any]) -> list[dict[str, Any]]:
+    """Those of them that are not part of this project."""
+    graph = dependencies(metadata)
+    packages = [package for package in metadata["packages"] if package["id"] in graph and package["source"]]
     return sorted(packages, key=lambda package: (package["name"], package["version"]))
 
 
@@ -39,14 +55,8 @@ def texts(package: dict[str, Any]) -> list[str]:
 
 
 def main() -> None:
-    host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
-    target = next(line.removeprefix("host: ") for line in host.splitlines() if line.startswith("host: "))
-    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode != 0:
-        raise SystemExit("error: cargo does not tell which libraries the binary has")
     users: dict[str, list[str]] = {}
-    for package in linked(json.loads(done.stdout)):
+    for package in linked(read_metadata()):
         name = f"{package['name']} {package['version']} ({package['license'] or 'see below'})"
         for text in texts(package) or [f"Its authors: {', '.join(package['authors']) or 'not named'}"]:
             users.setdefault(text, []).append(name)

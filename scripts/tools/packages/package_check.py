@@ -4,6 +4,8 @@ package_check.py --binary BINARY
 """
 
 import argparse
+import hashlib
+import json
 import os
 import platform
 import re
@@ -106,6 +108,22 @@ def check_rpm(package: Path, work: Path) -> None:
         expect(bool(needed) and not too_new, f"RHEL 9 lacks {too_new}")
 
 
+def check_checksums(folder: Path) -> None:
+    checked = output("env", "-C", folder, "sha256sum", "--check", "--strict", "SHA256SUMS", LC_ALL="C").splitlines()
+    files = [f"{path.name}: OK" for path in folder.glob("quartermaster*")]
+    expect(sorted(checked) == sorted(files) and len(files) == 4, f"SHA256SUMS covers {checked}")
+
+
+def check_sbom(file: Path, binary: Path, version: str) -> None:
+    sbom = json.loads(file.read_text(encoding="utf-8"))
+    product, names = sbom["metadata"]["component"], {one["name"] for one in sbom["components"]}
+    is_of_binary = product["hashes"][0]["content"] == hashlib.sha256(binary.read_bytes()).hexdigest()
+    expect(product["version"] == version and is_of_binary, f"the SBOM describes {product}")
+    expect({"openraft", "librocksdb-sys", "rustls"} <= names and "proptest" not in names, f"the SBOM lists {sorted(names)}")
+    known = {one["bom-ref"] for one in [product, *sbom["components"]]}
+    expect(all({one["ref"], *one["dependsOn"]} <= known for one in sbom["dependencies"]), "the SBOM lacks a dependency")
+
+
 def numbers(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in version.split("."))
 
@@ -120,7 +138,9 @@ def main() -> None:
         # quick rather than small
         output(ROOT / "scripts/package", work, QUARTERMASTER_BIN=str(binary), DPKG_DEB_COMPRESSOR_TYPE="none", QM_RPM_LEVEL="1")
         [deb], [tarball] = work.glob("quartermaster_*.deb"), work.glob("quartermaster-*.tar.gz")
+        check_checksums(work)
         check_deb(deb, work / "deb", version)
+        check_sbom(next(work.glob("*.cdx.json")), work / "deb/usr/bin/quartermaster", version)
         check_rpm(next(work.glob("*.rpm")), work)
         (work / "tarball").mkdir()
         output("tar", "-xzpf", tarball, "-C", work / "tarball")

@@ -116,12 +116,21 @@ def wait_until_serving() -> dict[str, Any]:
 def build(pgo: bool) -> None:
     say("making the package")
     folder = ROOT / "target/image"
-    image.build(folder, *(["--pgo"] if pgo else []))
+    labels = image.build(folder, *(["--pgo"] if pgo else []))
     images = (ROOT / "Dockerfile").read_text(encoding="utf-8").partition("\n# The images.")[2].partition("\n")[2]
     prebuilt = "FROM scratch AS build\nADD node.tar /image/node/\nADD demo.tar /image/demo/\n"
     (folder / "Dockerfile").write_text(prebuilt + images, encoding="utf-8")
     for target, tag in (("node", "quartermaster:local"), ("demo", "quartermaster-demo:local")):
-        run("docker", "build", "--target", target, "--tag", tag, folder)
+        run(
+            "docker",
+            "build",
+            "--target",
+            target,
+            "--tag",
+            tag,
+            *(f"--build-arg={name}={labels[name]}" for name in labels),
+            folder,
+        )
         say(f"image {tag}: {int(run('docker', 'image', 'inspect', '--format', '{{.Size}}', tag)) / 1e6:.0f} MB")
     compose(
         "build",

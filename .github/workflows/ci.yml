@@ -1,0 +1,77 @@
+# See docs/development.md#releases. The jobs run on Debian 12, because a binary that is built on a newer system may need
+# newer libraries than the supported systems have.
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  schedule:
+    - cron: "17 5 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      # The tests kill processes, so something has to reap the orphans. Chromium needs more shared memory than the default.
+      options: --init --shm-size 1g
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - uses: actions/cache@v5
+        with:
+          path: ~/.cache/quartermaster
+          key: tools-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb.mk') }}
+          restore-keys: tools-${{ runner.arch }}-
+      - run: git config --global --add safe.directory "$PWD"
+      - run: rustup component add clippy rustfmt
+      - run: scripts/test
+
+  advisories:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - name: Check the dependencies for advisories
+        run: |
+          QM_NO_BUILD=1 . scripts/setup
+          need_cargo_deny
+          "$QM_DENY" --locked --workspace check advisories
+
+  # This job uses no cache, so that the packages depend only on the tagged commit.
+  package:
+    if: github.ref_type == 'tag'
+    needs: [test, advisories]
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - name: Check that the tag matches the version
+        run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: git config --global --add safe.directory "$PWD"
+      - run: rustup component add llvm-tools
+      - run: scripts/package --pgo
+      - uses: actions/upload-artifact@v7
+        with:
+          name: quartermaster-${{ github.ref_name }}
+          path: target/package/
+          if-no-files-found: error
