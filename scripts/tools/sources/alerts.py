@@ -120,9 +120,9 @@ def prometheus(work: Path, metrics: str) -> Iterator[str]:
         (r"interval: \w+", "interval: 2s"),
     )
     address = free_address()
-    with running(
-        work / "prometheus.log", f"debian/usr/bin/prometheus --config.file=prometheus.yml --web.listen-address={address}"
-    ):
+    # By default, Debian's build stores its data under /var/lib, where one run would see the series of another.
+    flags = f"--config.file=prometheus.yml --storage.tsdb.path=data --web.listen-address={address}"
+    with running(work / "prometheus.log", f"debian/usr/bin/prometheus {flags}"):
         yield f"http://{address}"
 
 
