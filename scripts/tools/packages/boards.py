@@ -75,6 +75,11 @@ class Panel:
     whole: bool = False
     optional: bool = False
 
+    def __post_init__(self) -> None:
+        # A graph cannot show a value as text, so it cannot tell the two cases apart.
+        if self.empty and self.kind in ("timeseries", "state-timeline"):
+            self.unknown, self.empty = f"unknown, or {self.empty}", ""
+
 
 def boards() -> dict[str, Json]:
     table = parse_toml((ROOT / "grafana/boards.toml").read_text(encoding="utf-8"))
@@ -258,8 +263,6 @@ def mistakes(panel: Panel, metrics: str) -> list[str]:
     headings = re.findall(r"^#+ (.*)", (ROOT / "docs" / page).read_text(encoding="utf-8"), re.MULTILINE)
     anchors = ["", *(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings)]
     wrong = [] if anchor in anchors else [f"the manual has no {panel.manual}"]
-    if panel.empty and panel.kind in ("timeseries", "state-timeline"):
-        wrong.append("a graph cannot show the text of `empty`")
     for name, selector in selectors(expanded(" ".join(queries(panel).values()))):
         if name.startswith("quartermaster_") and f'"{name.removesuffix("_bucket")}"' not in metrics:
             wrong.append(f"there is no metric {name}")
