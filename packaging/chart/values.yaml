@@ -1,6 +1,6 @@
-# See docs/kubernetes.md for how to install, scale and repair a cluster.
+# See docs/kubernetes.md for how to install, upgrade, scale and repair a cluster.
 
-# Three or five. Each node needs a prepared file in the Secret.
+# Three or five. Each node needs a prepared file in the Secret. 0 stops the cluster and keeps its data.
 replicas: 3
 
 # Build the image with `docker build .` and push it to your own registry.
@@ -19,14 +19,42 @@ settings:
   shutdown_delay_ms: 5000
 
 storage:
+  # A new cluster limits its retention to fit this size. 75Gi holds the full default retention.
+  # Kubernetes does not allow changing either value later; docs/kubernetes.md describes how to grow the claims.
   size: 10Gi
   # If empty, the default storage class is used.
   className: ""
+
+# A small Deployment that replaces outdated pods, but only while the other pods are ready.
+rollout:
+  # If false, Kubernetes replaces the pods itself, even if another pod is down. That can cause an outage.
+  enabled: true
+  # Defaults to `image`. It must be version 0.4 or later.
+  image: ""
+  resources:
+    requests: { cpu: 10m, memory: 32Mi }
 
 service:
   type: ClusterIP
   port: 8089
   annotations: {}
+  labels: {}
+  # For NodePort and LoadBalancer. `Local` preserves the clients' addresses, by which lockouts are counted.
+  externalTrafficPolicy: ""
+  nodePort: null
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  # These two also apply to the pods' headless Service. The nodes listen on both families.
+  ipFamilyPolicy: ""
+  ipFamilies: []
+
+# Restricts incoming connections. The peer port is only open to this release.
+networkPolicy:
+  enabled: false
+  # Who may use the API, as a list of NetworkPolicy peers. If empty, everyone may.
+  apiFrom: []
+  # Who may read the metrics, which need no credentials. If empty, only this release may.
+  metricsFrom: []
 
 resources:
   requests: { cpu: 250m, memory: 512Mi }
@@ -40,13 +68,23 @@ podSecurityContext:
   runAsNonRoot: true
   seccompProfile: { type: RuntimeDefault }
 
-# If empty, the pods are spread across different machines where possible.
+# If empty, the nodes are spread across different machines where possible.
 affinity: {}
+# If empty, the nodes are spread across different zones where possible. `labelSelector` defaults to the nodes' labels.
+topologySpreadConstraints: []
+podAnnotations: {}
+# An existing service account for the nodes. They do not use the Kubernetes API.
+serviceAccountName: ""
+extraEnv: []
+
+# These also apply to the rollout pod and to Jobs.
 nodeSelector: {}
 tolerations: []
-podAnnotations: {}
+priorityClassName: ""
+podLabels: {}
+dnsConfig: {}
 
-# Additional volumes, for example for the backup_folder setting.
+# Additional volumes for the nodes and for Jobs, for example for the backup_folder setting.
 extraVolumes: []
 extraVolumeMounts: []
 
@@ -54,6 +92,23 @@ extraVolumeMounts: []
 serviceMonitor:
   enabled: false
   labels: {}
+  interval: 15s
+  # If set, every series gets this `cluster` label, and the pod's name as its `instance`. This starts new series.
+  cluster: ""
+  relabelings: []
+  metricRelabelings: []
 prometheusRule:
+  # The rules cover every release that Prometheus scrapes, so enable them in only one.
   enabled: false
   labels: {}
+
+# A Job for a one-time procedure. Render it with `helm template`, as docs/kubernetes.md describes.
+job:
+  # restore, rescue, verify, reset-admin, cert or client
+  run: ""
+  # The number of the pod whose claim the Job uses.
+  pod: 0
+  # For restore: the backup's path in one of extraVolumeMounts. If empty, it is read from standard input.
+  file: ""
+  # Additional arguments; for client, the whole command.
+  args: []

@@ -67,6 +67,47 @@ fn nodes_wait_for_all_and_then_form_one_cluster() {
 }
 
 #[test]
+fn the_initial_retention_applies_only_to_a_new_cluster() {
+    for (when_created, expected) in [(Some("8589934592"), 8_u64 << 30), (None, 64 << 30)] {
+        let mut trio = prepared();
+        trio.nodes[0].arguments.extend(when_created.map(|bytes| format!("--initial-retention-bytes={bytes}")));
+        trio.start();
+        logs(&trio.nodes[0], "this node is a voter");
+        trio.formed();
+        trio.nodes[0].kill();
+        fs::remove_file(&trio.nodes[0].log).expect("removed");
+        trio.nodes[0].arguments.truncate(2);
+        trio.nodes[0].arguments.push("--initial-retention-bytes=1073741824".to_owned());
+        trio.start();
+        logs(&trio.nodes[0], "this node is a voter");
+        let shown = trio.cli(&trio.nodes[0], &["settings", "show", "-o", "json"]);
+        let settings: serde_json::Value = serde_json::from_slice(&shown.stdout).expect("the settings");
+        assert_eq!(settings["retention_bytes"], expected);
+    }
+}
+
+#[test]
+fn prepare_recognizes_a_cluster_rescued_with_a_copy_of_the_operator_directory() {
+    let mut trio = prepared_with(&HOSTS[..1]);
+    trio.nodes[0].start();
+    logs(&trio.nodes[0], "this node is a voter");
+    assert!(trio.nodes[0].stop().success());
+    fs::create_dir(trio.setup("copy")).expect("a directory");
+    for file in ["ca.pem", "ca-key.pem"] {
+        fs::copy(trio.setup("operator").join(file), trio.setup("copy").join(file)).expect("copied");
+    }
+    let [data, copy] = [trio.nodes[0].data.clone(), trio.setup("copy")].map(|dir| dir.display().to_string());
+    let rescued = offline(&["cluster", "rescue", "--yes", "--data-dir", &data, "--operator-dir", &copy]);
+    assert!(rescued.status.success(), "{rescued:?}");
+    trio.nodes[0].start();
+    wait_for("the rescued node", || trio.nodes[0].ready());
+    let added = prepare(&trio, &HOSTS);
+    assert!(added.status.success(), "{added:?}");
+    trio.start();
+    trio.formed();
+}
+
+#[test]
 fn an_empty_disk_neither_bootstraps_nor_votes_until_it_is_replaced() {
     let mut trio = prepared();
     trio.start();

@@ -226,6 +226,7 @@ impl Command {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::Rollout(_)
                 )
                 | Command::Logout
                 | Command::Context(_)
@@ -258,6 +259,7 @@ impl Command {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::Rollout(_)
                 )
                 | Command::Backup(Backup::Inspect { .. } | Backup::Verify { .. })
                 | Command::License(License::Keygen { .. } | License::Sign { .. } | License::Inspect { .. })

@@ -1,86 +1,46 @@
-"""Installs the Helm chart on a real API server, and does what docs/kubernetes.md says, under load.
+"""Runs the procedures of docs/kubernetes.md on a real API server, controllers and scheduler, under load.
 
-Its pods run as containers on an engine of its own. Needs root, Debian's mirror and conda-forge, but no image registry.
+Needs root and conda-forge, but no container engine. Each scenario starts a new Kubernetes cluster.
 """
 
 import argparse
 import json
 import os
+import shutil
 import ssl
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from nodes import Problem, say
 
-from packages import engine
-from packages.kubernetes import Kubelet, forwarded_port, get, start_control_plane
-from packages.load import CREATE_POOL, Api, Load, early_zone, expect
+from packages.chart import CHART
+from packages.chart_operator import Operator, Slave, hosts, urls
+from packages.kubelet import ZONES, Kubelet
+from packages.kubernetes import get, start_control_plane
+from packages.load import CREATE_POOL, Api, early_zone, expect
 from packages.stack import ROOT, run, wait_for
 
-CHART = ROOT / "packaging/chart"
-UPDATE_SECRET = (
-    "kubectl create secret generic quartermaster-nodes --from-file nodes --dry-run=client -o yaml | kubectl replace -f -"
-)
+RELEASED_CHART = "7a7d9ae"
+"""The commit of version 0.3."""
+IMAGE = "quartermaster:0.4.0"
+OLD_IMAGE = "quartermaster:0.3.0"
+SERVICE = "quartermaster.licenses.svc"
+OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
+PATIENT = 20
+"""Seconds for which a rollout must not proceed. It would take its next step within eight."""
 
 
-def hosts(*numbers: int) -> str:
-    return " ".join(f"quartermaster-{number}.quartermaster-peers.licenses.svc" for number in numbers)
-
-
-def urls(replicas: int) -> dict[str, str]:
-    names = [f"quartermaster-{number}" for number in range(replicas)]
-    return {name: f"https://127.0.0.1:{forwarded_port(name)}" for name in names}
-
-
-class Operator:
-    """Whoever has the CA, `kubectl` and `helm`."""
-
-    def __init__(self, folder: Path) -> None:
-        self.home, self.kubelet = folder / "home", Kubelet(folder)
-        (self.home / "bin").mkdir(parents=True)
-        (self.home / "bin/quartermaster").symlink_to(os.environ["QUARTERMASTER_BIN"])
-
-    def types(self, *commands: str) -> None:
-        for command in commands:
-            run("env", "-C", self.home, f"XDG_CONFIG_HOME={self.home}", "sh", "-c", f"PATH=$PWD/bin:$PATH; {command}")
-
-    def waits_for_rollout(self) -> None:
-        self.types("kubectl rollout status statefulset/quartermaster --timeout 5m")
-        expect(not self.kubelet.faults, f"no pod has failed: {self.kubelet.faults[:3]}")
-
-
-def voters(cluster: Api, count: int) -> dict[str, int]:
-    """Their ids, once there are so many and no other member."""
-
-    def missing() -> list[str]:
-        roles = [member["role"] for member in cluster.ask("cluster")["members"]]
-        return [] if len(roles) == count and set(roles) <= {"leader", "follower", "voter"} else roles
-
-    wait_for(f"{count} voters", missing)
-    return {member["name"]: member["id"] for member in cluster.ask("cluster")["members"]}
-
-
-def install(operator: Operator) -> Api:
-    for kind in ("ServiceMonitor", "PrometheusRule"):
-        version = {"name": "v1", "served": True, "storage": True}
-        version["schema"] = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-        names = {"kind": kind, "plural": f"{kind.lower()}s"}
-        spec = {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": names, "versions": [version]}
-        about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
-        definition = {**about, "metadata": {"name": f"{kind.lower()}s.monitoring.coreos.com"}, "spec": spec}
-        operator.types(f"echo '{json.dumps(definition)}' | kubectl create -f -")
+def install(operator: Operator, command: str) -> Slave:
     operator.types(
-        "kubectl create namespace licenses",
-        "kubectl label namespace licenses pod-security.kubernetes.io/enforce=restricted",
-        "kubectl config set-context --current --namespace licenses",
-        f"quartermaster cluster prepare --zone {early_zone()} --host quartermaster.licenses.svc {hosts(0, 1, 2)}",
+        f"quartermaster cluster prepare --zone {early_zone()} --host {SERVICE} {hosts(0, 1, 2)}",
         "kubectl create secret generic quartermaster-nodes --from-file nodes",
-        f"helm lint --strict {CHART}",
-        f"helm install quartermaster {CHART} --set serviceMonitor.enabled=true,prometheusRule.enabled=true",
+        command,
     )
-    operator.kubelet.start()
-    operator.waits_for_rollout()
-    expect(get("prometheusrule", "quartermaster")["spec"]["groups"], "the rules are installed")
-    ca, password = ((operator.home / "operator" / name).read_text(encoding="utf-8") for name in ("ca.pem", "admin.password"))
+    operator.waits_for_pods()
     operator.types(
         f"quartermaster login --addr {','.join(urls(3).values())} --ca operator/ca.pem --user admin"
         " --password-file operator/admin.password",
@@ -89,73 +49,363 @@ def install(operator: Operator) -> Api:
         "quartermaster license add acme.lic",
         f"quartermaster {CREATE_POOL}",
     )
-    return Api(urls(3), ca, password)
+    slave = Slave(connect(operator))
+    slave.start()
+    holds(operator, slave, "installed")
+    return slave
 
 
-def lose_claim(operator: Operator, cluster: Api, number: int) -> None:
-    name, before = f"quartermaster-{number}", voters(cluster, 3)
-    operator.types(f"kubectl delete pvc/data-{name} pod/{name}")
-    wait_for("the refusal", lambda: [] if "--replace" in (log := operator.kubelet.log(name)) else [log[-500:]])
-    operator.types(f"quartermaster cluster prepare --replace {hosts(number)}", UPDATE_SECRET)
-    expect(voters(cluster, 3)[name] > max(before.values()), f"{name} has a new id")
+def connect(operator: Operator, folder: str = "operator") -> Api:
+    return Api(urls(3), operator.types(f"cat {folder}/ca.pem"), operator.types("cat operator/admin.password"))
 
 
-def renew(operator: Operator) -> None:
+def holds(operator: Operator, slave: Slave, when: str, replicas: int = 3) -> None:
+    """Checks that the pods are the voters of one cluster, and that each has counted every byte once."""
+    cluster = slave.cluster
+    operator.waits_for_pods()
+    cluster.urls = urls(replicas)
+
+    def missing() -> list[str]:
+        roles = [member["role"] for member in cluster.ask("cluster")["members"]]
+        return [] if len(roles) == replicas and set(roles) <= {"leader", "follower", "voter"} else roles
+
+    wait_for(f"{replicas} voters", missing)
+    slave.is_counted(when)
+    expect(len({cluster.ask("cluster", node=name)["cluster_id"] for name in cluster.urls}) == 1, "there is one cluster")
+
+
+def retention(slave: Slave) -> int:
+    return int(slave.cluster.ask("settings")["retention_bytes"])
+
+
+def take_down(operator: Operator, number: int) -> None:
+    operator.kubelet.down.add(f"quartermaster-{number}")
+    operator.types(f"kubectl wait --for=condition=Ready=false pod/quartermaster-{number}")
+
+
+def others_stay(operator: Operator, before: dict[str, str], number: int) -> None:
+    time.sleep(PATIENT)
+    replaced = {name for name, uid in before.items() if operator.node_uids().get(name) != uid}
+    expect(replaced <= {f"quartermaster-{number}"}, f"only pod {number} is replaced: {replaced}")
+
+
+def accepted(operator: Operator) -> None:
+    """The API server accepts the upgrade from 0.3, in every way of applying it. These releases run no pods."""
+    definitions = []
+    for kind in ("ServiceMonitor", "PrometheusRule"):
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+        names = {"kind": kind, "plural": f"{kind.lower()}s"}
+        spec = {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": names, "versions": versions}
+        about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        definitions.append({**about, "metadata": {"name": f"{kind.lower()}s.monitoring.coreos.com"}, "spec": spec})
+    operator.types(
+        *(f"echo '{json.dumps(definition)}' | kubectl create -f -" for definition in definitions),
+        "kubectl wait --for=condition=Established crd --all",
+        "kubectl create namespace idle",
+        "kubectl config set-context --current --namespace idle",
+    )
+    ways = [
+        ("helm install {0} old-chart {1}", "helm upgrade {0} chart {1}"),
+        ("helm install {0} old-chart {1}", "helm upgrade {0} chart --reuse-values && helm rollback {0} 1"),
+        ("helm template {0} old-chart {1} | kubectl apply -f -", "helm template {0} chart {1} | kubectl apply -f -"),
+        (
+            "helm template {0} old-chart {1} | kubectl apply --server-side -f -",
+            "helm template {0} chart {1} | kubectl apply --server-side -f -",
+        ),
+    ]
+    values = ["", "-f old-chart/values.yaml", f"-f {ROOT}/tests/chart/released.yaml"]
+    cases = [(way, flags) for way in ways for flags in values]
+    for number, (way, flags) in enumerate(cases):
+        operator.types(*(command.format(f"release-{number}", flags) for command in way))
+    operator.types(f"helm install everything chart -f {ROOT}/tests/chart/everything.yaml")
+    expect(get("prometheusrule/everything")["spec"]["groups"], "the rules are installed")
+    expect(len(get("service/everything-peers")["spec"]["ipFamilies"]) == 2, "the Service has both families")
+    say(f"{len(cases)} upgrades from 0.3 and an installation with every value were accepted")
+
+
+def upgrade(operator: Operator) -> None:
+    """An upgrade from 0.3 while a pod is down, then broken settings, a bad image, and back."""
+    operator.uses(operator.kubelet.images[OLD_IMAGE] / "usr/bin/quartermaster")
+    slave = install(operator, f"helm install quartermaster old-chart --set image={OLD_IMAGE}")
+    operator.uses(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
+    claims = operator.types("kubectl get pvc -o jsonpath={..uid}")
+    with operator.keeps_majority(slave, "upgrade from 0.3 with pod 0 down"):
+        before = operator.node_uids()
+        operator.upgrades("--wait")
+        expect(operator.node_uids() == before, "the old image keeps running")
+        take_down(operator, 0)
+        operator.types(f"helm upgrade quartermaster chart --set image={IMAGE}")
+        operator.waits_for_log("quartermaster-rollout", "quartermaster-0 has the new revision and is not ready")
+        others_stay(operator, before, 0)
+        operator.kubelet.down.clear()
+        operator.types("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
+        expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
+    operator.types("quartermaster cluster upgrade --finalize")
+    holds(operator, slave, "upgraded from 0.3")
+    expect(operator.types("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
+    expect(retention(slave) == 64 << 30, "the retention is unchanged")
+
+    with operator.keeps_majority(slave, "broken settings"):
+        before = operator.node_uids()
+        operator.upgrades("--set settings.election_max_ms=1")
+        operator.waits_for_log("quartermaster-2", "invalid timers")
+        others_stay(operator, before, 2)
+    operator.types("kubectl delete pod quartermaster-0")
+    slave_is_served = time.monotonic()
+    wait_for("pod 0 to return with the old settings", lambda: [] if slave.acknowledged_at > slave_is_served + 5 else ["no"])
+    with operator.keeps_majority(slave, "rollback"):
+        operator.types("helm rollback quartermaster --wait")
+        holds(operator, slave, "rolled back")
+
+    with operator.keeps_majority(slave, "a bad image, and its correction"):
+        before = operator.node_uids()
+        operator.upgrades("--set image=quartermaster:missing")
+        others_stay(operator, before, 2)
+        operator.upgrades(f"--set image={IMAGE},settings.connections=2000 --wait")
+        holds(operator, slave, "corrected")
+    operator.types("quartermaster journal verify")
+
+
+def plain(operator: Operator) -> None:
+    """Rollouts of manifests that are applied without Helm, starting from 0.3's."""
+
+    def apply(flags: str = "", chart: str = "chart") -> str:
+        return f"helm template quartermaster {chart} --no-hooks --set image={IMAGE} {flags} | kubectl apply --server-side -f -"
+
+    slave = install(operator, apply(chart="old-chart"))
+    with operator.keeps_majority(slave, "broken settings with pod 1 down, and their correction"):
+        before = operator.node_uids()
+        take_down(operator, 1)
+        operator.types(apply("--set settings.election_max_ms=1"))
+        others_stay(operator, before, 1)
+        operator.kubelet.down.clear()
+        operator.waits_for_log("quartermaster-1", "invalid timers")
+        operator.types(apply("--set 'settings.trusted_proxy={10.0.0.0/8,fd00::/8}'"))
+        holds(operator, slave, "corrected")
+    with operator.keeps_majority(slave, "kubectl rollout restart"):
+        before = operator.node_uids()
+        operator.types("kubectl rollout restart statefulset/quartermaster")
+        holds(operator, slave, "restarted")
+        expect(set(before.values()).isdisjoint(operator.node_uids().values()), "every pod is replaced")
+
+
+def renew(operator: Operator, folder: str = "operator") -> None:
     def served() -> list[str]:
-        return [ssl.get_server_certificate(("127.0.0.1", forwarded_port(name))) for name in urls(3)]
+        return [ssl.get_server_certificate((hosts(number), 8089)) for number in range(3)]
 
     old = served()
-    operator.types(f"quartermaster cluster prepare {hosts(0, 1, 2)}", UPDATE_SECRET)
+    operator.types(f"quartermaster cluster prepare --operator-dir {folder} {hosts(0, 1, 2)}")
+    operator.updates_secret()
     wait_for("new certificates", lambda: ["an old one is served" for one in served() if one in old])
 
 
-def campaign(operator: Operator) -> None:
-    cluster = install(operator)
-    load, founded = Load(cluster), cluster.ask("cluster")["cluster_id"]
-    load.start()
+def members(operator: Operator) -> None:
+    """Replacing, adding and removing nodes, changing addresses, and growing the claims."""
+    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE} --wait")
+    expect(retention(slave) == 8 << 30, "the retention fits a claim of 10Gi")
+    zones = {ZONES[operator.pod(name).spec["nodeName"]] for name in urls(3)}
+    expect(len(zones) == 3, f"each pod is in its own zone: {zones}")
+    for number in (0, 2):
+        with operator.keeps_majority(slave, f"claim {number} lost"):
+            operator.types(f"kubectl delete pvc/data-quartermaster-{number} pod/quartermaster-{number}")
+            operator.waits_for_log(f"quartermaster-{number}", "--replace")
+            operator.types(f"quartermaster cluster prepare --replace {hosts(number)}")
+            operator.updates_secret()
+            holds(operator, slave, f"node {number} replaced")
+    operator.types(f"quartermaster cluster prepare --host {SERVICE} {hosts(3, 4)}")
+    operator.updates_secret()
+    operator.upgrades("--set replicas=5")
+    holds(operator, slave, "five nodes", 5)
+    slave.cluster.urls = urls(3)
+    with operator.keeps_majority(slave, "a rollout while two voters have no pod"):
+        before = operator.node_uids()
+        operator.upgrades("--set replicas=3,settings.connections=2000")
+        operator.waits_for_log("quartermaster-rollout", "the cluster has 5 voters and 3 pods")
+        expect(operator.node_uids().items() <= before.items(), "no pod is replaced")
+        operator.types(
+            *(f"quartermaster cluster remove quartermaster-{number} --yes" for number in (4, 3)),
+            "kubectl delete pvc data-quartermaster-3 data-quartermaster-4",
+        )
+        holds(operator, slave, "three nodes again")
+    with operator.keeps_majority(slave, "a new address and larger claims"):
+        operator.types(
+            f"quartermaster cluster update quartermaster-1 --peer {hosts(1)}.cluster.local:8090",
+            "kubectl patch pvc data-quartermaster-{0,1,2}"
+            """ -p '{"spec": {"resources": {"requests": {"storage": "75Gi"}}}}'""",
+            "kubectl delete statefulset quartermaster --cascade=orphan",
+        )
+        operator.upgrades("--set storage.size=75Gi --wait")
+        operator.types("quartermaster settings set --retention-bytes 64GB")
+        holds(operator, slave, "claims grown")
+    addresses = [
+        f"{one['id']}={one['name']}.quartermaster-peers.licenses.svc:8090" for one in slave.cluster.ask("cluster")["members"]
+    ]
+    operator.upgrades(f"--set replicas=0 --set 'settings.peer_address={{{','.join(addresses)}}}'")
+    operator.waits_for_pods()
+    operator.kubelet.is_ipv6_only = True
+    operator.upgrades("--set replicas=3")
+    holds(operator, slave, "stopped, and started with only IPv6 addresses")
+    expect(retention(slave) == 64 << 30, "the retention stays as it was set")
 
-    def holds(when: str, replicas: int = 3) -> None:
-        cluster.urls = urls(replicas)
-        operator.waits_for_rollout()
-        voters(cluster, replicas)
-        load.is_counted(when)
-        expect({cluster.ask("cluster", node=name)["cluster_id"] for name in cluster.urls} == {founded}, "it is one cluster")
 
-    holds("formed")
-    pods = set(operator.kubelet.pods)
-    operator.types("kubectl rollout restart statefulset/quartermaster")
-    holds("rolling restart")
-    expect(pods.isdisjoint(operator.kubelet.pods), "every pod is a new one")
-    for number, which in ((0, "the founder's"), (2, "another")):
-        lose_claim(operator, cluster, number)
-        holds(f"{which} claim lost")
-    renew(operator)
-    holds("new certificates")
-    scale = f"helm upgrade quartermaster {CHART} --reuse-values --set replicas="
-    operator.types(f"quartermaster cluster prepare --host quartermaster.licenses.svc {hosts(3, 4)}", UPDATE_SECRET, f"{scale}5")
-    holds("five nodes", 5)
-    operator.types(*(f"quartermaster cluster remove quartermaster-{number} --yes" for number in (4, 3)), f"{scale}3")
-    holds("three again")
-    load.ended.set()
-    load.join()
-    seq = cluster.ask("cluster")["applied_seq"]
-    digests = {cluster.ask(f"journal/digest?seq={seq}", node=name)["digest"] for name in cluster.urls}
-    expect(len(digests) == 1, f"the journals have one digest: {digests}")
-    say("the journals agree")
+def access(operator: Operator) -> None:
+    """Certificates, a new CA and a lost administrator."""
+    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE}")
+    with operator.keeps_majority(slave, "new certificates and a new password"):
+        renew(operator)
+        operator.types("openssl rand -hex 16 > operator/admin.password", OPERATOR_SECRET)
+        old = ssl.get_server_certificate((hosts(1), 8089))
+        operator.runs_job("cert", "--set job.pod=1")
+        wait_for("a new certificate", lambda: ["none"] if ssl.get_server_certificate((hosts(1), 8089)) == old else [])
+        operator.runs_job("reset-admin")
+    with slave.sending:
+        operator.types("kubectl delete secret quartermaster-operator", "kubectl delete pod quartermaster-0")
+        operator.waits_for_log("quartermaster-0", "an administrator was reset")
+        slave.cluster = connect(operator)
+    holds(operator, slave, "administrator reset")
+    with operator.keeps_majority(slave, "a new CA"):
+        operator.types(
+            "quartermaster cluster cert --operator-dir operator --new-ca operator-2",
+            "cat operator-2/ca.pem >> operator/ca.pem",
+            f"quartermaster login --addr {','.join(urls(3).values())} --ca operator-2/ca.pem --user admin"
+            " --password-file operator/admin.password",
+        )
+        slave.cluster = connect(operator, "operator-2")
+        renew(operator)
+        renew(operator, "operator-2")
+        operator.types("quartermaster cluster cert --operator-dir operator-2 --forget-old-ca")
+        renew(operator, "operator-2")
+        slave.cluster = connect(operator, "operator-2")
+        operator.types("kubectl rollout restart statefulset/quartermaster")
+        holds(operator, slave, "only the new CA is trusted")
+    operator.types("quartermaster status", "quartermaster cluster time")
+
+
+def rejoin(operator: Operator, slave: Slave, survivor: int, at_least: int) -> None:
+    """The steps that follow a restore or rescue."""
+    operator.types("kubectl delete secret quartermaster-operator")
+    operator.upgrades("--set replicas=3")
+    operator.pod(f"quartermaster-{survivor}")
+    operator.types(
+        f"kubectl wait --for=condition=Ready pod/quartermaster-{survivor} --timeout 2m",
+        f"quartermaster cluster prepare --host {SERVICE} {hosts(0, 1, 2)}",
+    )
+    operator.updates_secret()
+    operator.waits_for_pods()
+    slave.resend(at_least)
+
+
+def stop(operator: Operator, lost: str) -> None:
+    operator.upgrades("--set replicas=0")
+    operator.waits_for_pods()
+    operator.types(f"kubectl delete pvc {lost}", OPERATOR_SECRET)
+    operator.kubelet.down.clear()
+
+
+def disasters(operator: Operator) -> None:
+    """Backups, restores after all claims were lost, and a rescue after two were lost."""
+    claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+    share = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim}
+    operator.types(f"echo '{json.dumps(share)}' | kubectl create -f -")
+    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE} -f {ROOT}/tests/chart/backups.yaml")
+    operator.types(
+        "quartermaster settings set --backup-every 1m",
+        "quartermaster token create --restricted --label jobs --out token",
+        "kubectl create secret generic quartermaster-client --from-file operator/ca.pem --from-file token",
+    )
+    operator.runs_job("client", "--set 'job.args={journal,verify}'")
+    saved = slave.reports
+    operator.runs_job("client", "--set 'job.args={backup,save,/backups/manual.backup}'")
+    folder = operator.kubelet.folder / "volumes" / get("pvc/backups")["metadata"]["uid"]
+    wait_for("a scheduled backup", lambda: [] if len(list(folder.glob("*.backup"))) > 1 else ["there is none"])
+
+    for source in ("the backup volume", "standard input"):
+        if source == "standard input":
+            saved = slave.reports
+            operator.types("quartermaster backup save eu-1.backup")
+            time.sleep(3)
+        operator.kubelet.down.update(urls(3))
+        stop(operator, "data-quartermaster-{0,1,2}")
+        with slave.sending:
+            if source == "standard input":
+                operator.runs_job("restore", stdin="eu-1.backup")
+            else:
+                operator.runs_job("restore", "--set job.file=/backups/manual.backup")
+            rejoin(operator, slave, 0, saved)
+        holds(operator, slave, f"restored from {source}")
+
+    saved = slave.reports - 1
+    time.sleep(3)
+    operator.kubelet.down.update(("quartermaster-0", "quartermaster-2"))
+    operator.types("kubectl wait --for=condition=Ready=false pod/quartermaster-1")
+    operator.runs_job("client", "--set job.pod=1 --set 'job.args={backup,save,--stale,/backups/stale.backup}'")
+    stop(operator, "data-quartermaster-{0,2}")
+    with slave.sending:
+        operator.runs_job("verify", "--set job.pod=1")
+        expect("has records up to" in operator.runs_job("rescue", "--set job.pod=1", succeeds=False), "the records are shown")
+        operator.runs_job("rescue", "--set job.pod=1 --set 'job.args={--yes}'")
+        rejoin(operator, slave, 1, saved)
+    holds(operator, slave, "rescued")
+    operator.types("quartermaster journal verify")
+
+
+SCENARIOS: dict[str, Callable[[Operator], None]] = {
+    scenario.__name__: scenario for scenario in (accepted, upgrade, plain, members, access, disasters)
+}
+
+
+def play(scenario: str, folder: Path, released: Path | None) -> None:
+    binary = Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+    kubelet = Kubelet(start_control_plane(folder), folder)
+    kubelet.add_image(IMAGE, binary)
+    kubelet.add_image(OLD_IMAGE, released or binary)
+    operator = Operator(folder / "home", kubelet, binary)
+    # A copy, as users keep one in their own repository.
+    shutil.copytree(CHART, operator.home / "chart", symlinks=True)
+    run("git", "archive", "--output", folder / "old.tar", RELEASED_CHART, "packaging/chart", "prometheus")
+    operator.types(
+        "tar -xf ../old.tar -C .. && cp -rL ../packaging/chart old-chart",
+        "kubectl create namespace licenses",
+        "kubectl label namespace licenses pod-security.kubernetes.io/enforce=restricted",
+        "kubectl config set-context --current --namespace licenses",
+    )
+    kubelet.start()
+    try:
+        SCENARIOS[scenario](operator)
+    except Problem:
+        say("\n".join([*kubelet.faults[:3], *(f"{pod.name}:\n{pod.log()[-2000:]}" for pod in list(kubelet.pods.values()))]))
+        raise
 
 
 def main() -> None:
-    argparse.ArgumentParser(prog="scripts/soak chart", description=__doc__).parse_args()
-    folder = engine.isolate()
-    with engine.running(folder):
-        run("scripts/stack", "image")
-        start_control_plane(folder)
-        operator = Operator(folder)
-        try:
-            campaign(operator)
-        except Problem:
-            say("\n".join([*operator.kubelet.faults[:3], *(operator.kubelet.log(name)[-2000:] for name in urls(5))]))
-            raise
+    listed = "\n".join(f"  {name:<11}{scenario.__doc__}" for name, scenario in SCENARIOS.items())
+    parser = argparse.ArgumentParser(
+        prog="scripts/soak chart",
+        description=__doc__,
+        epilog=f"scenarios:\n{listed}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--only", action="append", choices=SCENARIOS, help="run only this scenario; may be repeated")
+    parser.add_argument("--old", type=Path, metavar="BINARY", help="a build of 0.3 [default: this build]")
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.inside:
+        play(options.only[0], options.inside, options.old)
+        return
+    if os.geteuid() != 0:
+        raise Problem("the campaign needs root")
+    released = ["--old", str(options.old.resolve())] if options.old else []
+    if not released:
+        say("without --old, the chart of 0.3 runs this build")
+    for scenario in options.only or SCENARIOS:
+        say(f"{scenario}: {SCENARIOS[scenario].__doc__}")
+        with tempfile.TemporaryDirectory(prefix="qm-chart-") as folder:
+            # Everything that the scenario starts ends with its namespaces.
+            unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
+            again = [sys.executable, "-B", "-m", "packages.chart_campaign", "--inside", folder, "--only", scenario, *released]
+            if subprocess.run([*unshare, *again], check=False).returncode:
+                raise Problem(f"the scenario {scenario} has failed")
 
 
 if __name__ == "__main__":

@@ -39,9 +39,9 @@ class Api:
         login = base64.b64encode(f"admin:{password.strip()}".encode()).decode()
         self.headers = {"Authorization": f"Basic {login}", "Content-Type": "application/json"}
 
-    def ask(self, path: str, body: object = None, node: str | None = None) -> Any:
+    def ask(self, path: str, body: object = None, node: str | None = None, patience: float = PATIENCE) -> Any:
         """Sends the same request until this node, or any, answers it."""
-        data, end = None if body is None else json.dumps(body).encode(), time.monotonic() + PATIENCE
+        data, end = None if body is None else json.dumps(body).encode(), time.monotonic() + patience
         while True:
             url = self.urls[node or random.choice(list(self.urls))]
             try:

@@ -7,6 +7,7 @@ mod prepare;
 mod rescue;
 mod reset_admin;
 mod restore;
+mod rollout;
 mod ticket;
 pub(super) mod time;
 pub(super) mod upgrade;
@@ -107,6 +108,8 @@ pub(super) enum ClusterCommand {
     },
     /// Show the progress of an upgrade; with --finalize, activate the new version's rules
     Upgrade(upgrade::Upgrade),
+    /// Replace outdated Kubernetes pods one at a time, without losing the majority; the Helm chart runs this
+    Rollout(rollout::Rollout),
     /// Compare cluster time with the nodes' clocks; with --accept, set cluster time to match the clocks
     Time(time::Time),
 }
@@ -157,6 +160,7 @@ impl ClusterCommand {
                 Ok(())
             }
             ClusterCommand::Upgrade(upgrade) => upgrade.run(context).await,
+            ClusterCommand::Rollout(rollout) => rollout.run(context).await,
             ClusterCommand::Time(time) => time.run(context).await,
             ClusterCommand::Update { node, peer, api } => {
                 peer.as_deref().map(check_peer).transpose()?;

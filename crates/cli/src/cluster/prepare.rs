@@ -8,7 +8,7 @@ use clap::Args;
 use quartermaster_client::types::Member;
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
-use quartermaster_core::domain::name::is_name;
+use quartermaster_core::domain::name::{hex, is_name};
 use quartermaster_replica::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use quartermaster_server::setup::{
     SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex, with_loopback,
@@ -159,12 +159,17 @@ impl Prepare {
     }
 
     async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
-        let authority = ClusterCa::load(&self.operator_dir)?;
+        let mut authority = ClusterCa::load(&self.operator_dir)?;
         let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| {
             let dir = self.operator_dir.display();
             failure.hint(format!("{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"))
         })?;
+        // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
+        let site = hex(&quartermaster_replica::identity::site(authority.certificate())?);
+        if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
+            authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;
+        }
         if !authority.is_of(&cluster.cluster_id) {
             return Err(Failure::usage(format!(
                 "the CA in --operator-dir does not belong to cluster {}",

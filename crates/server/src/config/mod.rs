@@ -9,6 +9,7 @@ mod node_file;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ const DEFAULT_LOG: &str = "info,openraft=error";
 const MAX_CONFIG_BYTES: usize = 1 << 20;
 /// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
 const MIN_HEARTBEAT_MS: u64 = 10;
+/// The values that a cluster accepts for its retention in bytes.
+const RETENTION_BYTES: RangeInclusive<u64> = (64 << 20)..=(1 << 50);
 
 /// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -106,6 +109,10 @@ pub struct Settings {
     #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub drop_when_full: Option<bool>,
+    /// Retention, in bytes, of a cluster that this node creates from its prepared file; an existing cluster keeps its
+    /// own [default: 64GB]
+    #[arg(long, env = "QUARTERMASTER_INITIAL_RETENTION_BYTES", value_name = "BYTES")]
+    pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections [default: 4096]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
@@ -176,6 +183,8 @@ pub struct NodeConfig {
     pub backup_folder: Option<PathBuf>,
     /// Whether the oldest usage records are dropped early when the disk is nearly full.
     pub drop_when_full: bool,
+    /// The retention of a cluster that this node creates from its prepared file.
+    pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections.
     pub connections: usize,
     /// Maximum number of API connections from one address.
@@ -253,6 +262,7 @@ impl Settings {
             license_folder: self.license_folder.or(under.license_folder),
             backup_folder: self.backup_folder.or(under.backup_folder),
             drop_when_full: self.drop_when_full.or(under.drop_when_full),
+            initial_retention_bytes: self.initial_retention_bytes.or(under.initial_retention_bytes),
             connections: self.connections.or(under.connections),
             connections_per_address: self.connections_per_address.or(under.connections_per_address),
             trusted_proxy: self.trusted_proxy.or(under.trusted_proxy),
@@ -292,6 +302,7 @@ impl Settings {
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
             drop_when_full: self.drop_when_full.unwrap_or(true),
+            initial_retention_bytes: self.initial_retention_bytes,
             connections: self.connections.unwrap_or(4_096),
             connections_per_address: self.connections_per_address.unwrap_or(1_024),
             trusted_proxy: self.trusted_proxy.unwrap_or_default(),
@@ -356,6 +367,10 @@ impl NodeConfig {
                 min.as_millis(),
                 max.as_millis()
             )));
+        }
+        if self.initial_retention_bytes.is_some_and(|bytes| !RETENTION_BYTES.contains(&bytes)) {
+            let (min, max) = RETENTION_BYTES.into_inner();
+            return Err(invalid(format!("initial_retention_bytes must be between {min} and {max}")));
         }
         folders::check(self)?;
         if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
@@ -451,6 +466,14 @@ mod tests {
                 ..Settings::default()
             };
             assert!(settings.decide("/d".into()).is_err());
+        }
+    }
+
+    #[test]
+    fn an_initial_retention_that_the_cluster_would_refuse_is_rejected() {
+        for (bytes, is_valid) in [(0, false), ((64 << 20) - 1, false), (64 << 20, true), ((1 << 50) + 1, false)] {
+            let settings = Settings { initial_retention_bytes: Some(bytes), ..Settings::default() };
+            assert_eq!(settings.decide("/d".into()).is_ok(), is_valid, "{bytes}");
         }
     }
 

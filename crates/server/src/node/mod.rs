@@ -10,6 +10,7 @@ mod certificates;
 pub(crate) mod empty;
 mod error;
 mod gauges;
+pub(crate) mod initial_retention;
 mod join;
 mod logging;
 mod open_files;
@@ -20,7 +21,7 @@ mod systemd;
 mod token_use;
 
 use std::fs::{File, OpenOptions};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,7 @@ pub use quartermaster_replica::types::Member;
 use quartermaster_replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
 pub use quartermaster_replica::{is_zone, recall_addresses};
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use signals::Signal;
 pub use systemd::notify_ready;
 use tokio::runtime::Handle;
@@ -224,7 +226,8 @@ async fn serve(
     let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
     let prepared =
         prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
-    let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone(), prepared)));
+    let promotion = promotes_itself
+        .then(|| tokio::spawn(promotion::run(replica.clone(), config.data_dir.clone(), file.clone(), prepared)));
     let warned = Arc::clone(&certificates);
     let warnings = tokio::spawn(async move { tokio::join!(Arc::clone(&warned).watch(), warned.warn_daily()) });
     let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
@@ -272,7 +275,17 @@ async fn run_until_stopped(
 }
 
 fn bind(address: SocketAddr) -> Result<TcpListener, NodeError> {
+    let address = supported(address);
     TcpListener::bind(address).map_err(|source| NodeError::Listen { address, source })
+}
+
+/// Replaces `[::]`, which stands for all IPv6 and IPv4 addresses, with `0.0.0.0` if the kernel has no IPv6.
+fn supported(address: SocketAddr) -> SocketAddr {
+    let is_unsupported = |error: std::io::Error| Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT);
+    if address.ip() == Ipv6Addr::UNSPECIFIED && UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_err_and(is_unsupported) {
+        return (Ipv4Addr::UNSPECIFIED, address.port()).into();
+    }
+    address
 }
 
 fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, readers: Readers) -> Options {
@@ -336,6 +349,7 @@ async fn listen(
     let metrics = (Serves::Metrics, config.metrics_listen, None, Handle::current());
     let mut listeners = Vec::new();
     for (serves, address, tls, runtime) in std::iter::once(metrics).chain(api) {
+        let address = supported(address);
         let listener = Listener::start(Arc::clone(state), serves, address, tls, &runtime).await;
         listeners.push(listener.map_err(|source| NodeError::Listen { address, source })?);
     }

@@ -1,6 +1,7 @@
 //! The last steps of forming a cluster: the first node creates tickets for the others, and each node promotes itself
 //! to a voter once it has caught up.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quartermaster_core::domain::account::user::{Actor, Credential};
@@ -13,6 +14,7 @@ use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
 use quartermaster_types::api::MemberRole;
 use tokio::time::{Instant, sleep};
 
+use super::initial_retention;
 use crate::config::NodeFile;
 
 /// Timeout for one attempt.
@@ -21,20 +23,28 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Retries until this node is a voter.
-pub(super) async fn run(replica: Replica, file: NodeFile, prepared: Option<Prepared>) {
+pub(super) async fn run(replica: Replica, data_dir: PathBuf, file: NodeFile, prepared: Option<Prepared>) {
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
-    while let Err(error) = promote(&replica, &file, prepared.as_ref()).await {
+    while let Err(error) = promote(&replica, &data_dir, &file, prepared.as_ref()).await {
         tracing::debug!(%error, "this node has not been confirmed as a voter yet");
         sleep(RETRY_DELAY).await;
     }
 }
 
-async fn promote(replica: &Replica, file: &NodeFile, prepared: Option<&Prepared>) -> Result<(), Unavailable> {
+async fn promote(
+    replica: &Replica,
+    data_dir: &Path,
+    file: &NodeFile,
+    prepared: Option<&Prepared>,
+) -> Result<(), Unavailable> {
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
-    if let Some(founder) = prepared.filter(|prepared| prepared.bootstrap.is_some()) {
+    if let Some(founder) = prepared
+        && let Some(bootstrap) = &founder.bootstrap
+    {
         invite(replica, founder, deadline).await?;
+        initial_retention::apply(replica, data_dir, &bootstrap.admin, deadline).await?;
     }
     // A linearizable read ensures that the list of members is up to date.
     replica.view(Consistency::Linearizable, deadline).await?;

@@ -17,7 +17,7 @@ use super::dirs::{self, mark, remove};
 use super::form::{FORMING, leftovers};
 use super::{SetupError, write_joined, write_node};
 use crate::config::{NodeConfig, NodeFile};
-use crate::node::{self, JoinError, empty};
+use crate::node::{self, JoinError, empty, initial_retention};
 
 /// Delay between attempts, and between checks for a changed file.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -50,7 +50,7 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
         drop(node::bind_async(config.listen)?);
         node::notify_ready();
         tokio::select! {
-            done = become_member(dir, &prepared, &called) => done?,
+            done = become_member(config, &prepared, &called) => done?,
             failed = empty::answer_probes(peers, &prepared.ticket.identity, &called) => match failed? {},
             () = replaced(file, &prepared) => tracing::info!("the prepared file has changed"),
         }
@@ -64,7 +64,8 @@ async fn replaced(file: &Path, old: &Prepared) {
     }
 }
 
-async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> Result<(), SetupError> {
+async fn become_member(config: &NodeConfig, prepared: &Prepared, called: &AtomicBool) -> Result<(), SetupError> {
+    let dir = &config.data_dir;
     let TicketMember { name, peer, api, .. } = prepared.own();
     let address = NodeAddress { name: name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
     let started = Instant::now();
@@ -98,7 +99,7 @@ async fn become_member(dir: &Path, prepared: &Prepared, called: &AtomicBool) -> 
     }
     mark(&dir.join(FORMING))?;
     match &prepared.bootstrap {
-        Some(bootstrap) => create_cluster(dir, prepared, bootstrap, address),
+        Some(bootstrap) => create_cluster(config, prepared, bootstrap, address),
         None => write_joined(dir, &prepared.ticket, &address)
             .map(|file| tracing::info!(file.node, "this node has joined the cluster")),
     }
@@ -158,7 +159,7 @@ async fn check_may_create(
 }
 
 fn create_cluster(
-    dir: &Path,
+    config: &NodeConfig,
     prepared: &Prepared,
     bootstrap: &Bootstrap,
     address: NodeAddress,
@@ -172,7 +173,11 @@ fn create_cluster(
         admin: bootstrap.admin.as_str().into(),
         password: bootstrap.password.reveal().into(),
     };
+    let dir = &config.data_dir;
     node::create(dir, Some(&first))?;
+    if let Some(bytes) = config.initial_retention_bytes {
+        initial_retention::record(dir, bytes).map_err(SetupError::file("write", &dir.join(initial_retention::FILE)))?;
+    }
     let file = write_node(dir, identity, cluster, prepared.own().id, &first.node)?;
     tracing::info!(cluster = file.cluster, "this node has created the cluster");
     Ok(())

@@ -1,0 +1,175 @@
+//! The few requests to the Kubernetes API that a rollout needs. Errors are messages for the log.
+
+use std::error::Error;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use quartermaster_replica::metrics::RAFT_VOTERS;
+use quartermaster_types::text;
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Certificate, Client, Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::plan::{Pod, StatefulSet};
+use crate::Failure;
+
+/// The directory in which a pod finds the files of its service account.
+const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The name of the node's container in the chart.
+const CONTAINER: &str = "quartermaster";
+/// The port of the node's metrics in the chart.
+const METRICS_PORT: u16 = 8091;
+/// Timeout for one request.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Kubernetes {
+    http: Client,
+    server: SocketAddr,
+    namespace: String,
+}
+
+impl Kubernetes {
+    /// Connects to the API server of the pod in which this program runs.
+    pub(super) fn from_pod() -> Result<Kubernetes, Failure> {
+        let host = std::env::var("KUBERNETES_SERVICE_HOST").ok().and_then(|host| host.parse::<IpAddr>().ok());
+        let port = std::env::var("KUBERNETES_SERVICE_PORT").ok().and_then(|port| port.parse::<u16>().ok());
+        let server = host.zip(port).ok_or_else(|| {
+            Failure::usage("this command only runs in a Kubernetes pod").hint("see docs/kubernetes.md#upgrade")
+        })?;
+        let namespace = account_file("namespace").map_err(Failure::usage)?;
+        let ca = account_file("ca.crt").map_err(Failure::usage)?;
+        // This only fails if a provider is already installed.
+        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
+        let http = Certificate::from_pem_bundle(ca.as_bytes())
+            .and_then(|roots| Client::builder().tls_certs_only(roots).no_proxy().timeout(TIMEOUT).build())
+            .map_err(|error| Failure::usage(format!("cannot create the TLS client: {}", describe(&error))))?;
+        Ok(Kubernetes { http, server: server.into(), namespace })
+    }
+
+    pub(super) async fn stateful_set(&self, name: &str) -> Result<StatefulSet, String> {
+        let set = self.send(Method::GET, &self.set_path(name), None).await?;
+        let set = set.ok_or_else(|| format!("StatefulSet {name} not found"))?;
+        let (about, status) = (&set["metadata"], &set["status"]);
+        let count = |value: &Value| value.as_u64().unwrap_or_default();
+        Ok(StatefulSet {
+            name: name.to_owned(),
+            resource_version: string(&about["resourceVersion"]),
+            checksum: about["annotations"]["checksum/template"].as_str().map(str::to_owned),
+            is_observed: status["observedGeneration"] == about["generation"],
+            replicas: count(&set["spec"]["replicas"]),
+            updated: count(&status["updatedReplicas"]),
+            available: count(&status["availableReplicas"]),
+            current_revision: string(&status["currentRevision"]),
+            update_revision: string(&status["updateRevision"]),
+        })
+    }
+
+    /// Returns the pods that are not terminating. They are read by name, so that the Role can be limited to them.
+    pub(super) async fn pods(&self, set: &StatefulSet) -> Result<Vec<Pod>, String> {
+        let mut pods = Vec::new();
+        for ordinal in 0..set.replicas {
+            let pod = self.send(Method::GET, &self.pod_path(&format!("{}-{ordinal}", set.name)), None).await?;
+            pods.extend(pod.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).as_ref().map(parse_pod));
+        }
+        Ok(pods)
+    }
+
+    /// Sets the revision from which pods are created, unless the StatefulSet has changed since it was read.
+    pub(super) async fn use_revision(&self, set: &StatefulSet, revision: &str) -> Result<(), String> {
+        let patch = json!({
+            "metadata": { "resourceVersion": set.resource_version },
+            "status": { "currentRevision": revision },
+        });
+        self.send(Method::PATCH, &format!("{}/status", self.set_path(&set.name)), Some(patch)).await.map(drop)
+    }
+
+    /// Deletes a pod, unless it has changed since it was read.
+    pub(super) async fn delete(&self, pod: &Pod) -> Result<(), String> {
+        let options = json!({ "preconditions": { "uid": pod.uid, "resourceVersion": pod.resource_version } });
+        self.send(Method::DELETE, &self.pod_path(&pod.name), Some(options)).await.map(drop)
+    }
+
+    /// Evicts a pod, unless it has already been replaced or its disruption budget forbids it.
+    pub(super) async fn evict(&self, pod: &Pod) -> Result<(), String> {
+        let eviction = json!({
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": { "name": pod.name },
+            "deleteOptions": { "preconditions": { "uid": pod.uid } },
+        });
+        self.send(Method::POST, &format!("{}/eviction", self.pod_path(&pod.name)), Some(eviction)).await.map(drop)
+    }
+
+    /// Returns the number of voters that a pod reports, or `None` if it cannot be reached, for example because of a
+    /// network policy.
+    pub(super) async fn voters(&self, pod: &Pod) -> Option<u64> {
+        let url = format!("http://{}/metrics", SocketAddr::new(pod.address?, METRICS_PORT));
+        let metrics = self.http.get(url).send().await.ok()?.text().await.ok()?;
+        metrics.lines().find_map(|line| line.strip_prefix(RAFT_VOTERS)?.strip_prefix(' ')?.parse().ok())
+    }
+
+    fn set_path(&self, name: &str) -> String {
+        format!("apis/apps/v1/namespaces/{}/statefulsets/{name}", self.namespace)
+    }
+
+    fn pod_path(&self, name: &str) -> String {
+        format!("api/v1/namespaces/{}/pods/{name}", self.namespace)
+    }
+
+    /// Returns the response, or `None` if the object does not exist.
+    async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Option<Value>, String> {
+        let kind = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        // The token is read each time, because the kubelet rotates it.
+        let mut request =
+            self.http.request(method, format!("https://{}/{path}", self.server)).bearer_auth(account_file("token")?);
+        if let Some(body) = body {
+            request = request.header(CONTENT_TYPE, kind).body(body.to_string());
+        }
+        let failed = |error: reqwest::Error| format!("cannot reach the API server: {}", describe(&error));
+        let response = request.send().await.map_err(failed)?;
+        let status = response.status();
+        if status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let body: Value = response.json().await.map_err(failed)?;
+        if !status.is_success() {
+            return Err(format!("the API server responded with {status}: {}", string(&body["message"])));
+        }
+        Ok(Some(body))
+    }
+}
+
+fn parse_pod(pod: &Value) -> Pod {
+    let (about, status) = (&pod["metadata"], &pod["status"]);
+    let find = |list: &str, key: &str, value: &str| {
+        status[list].as_array().and_then(|all| all.iter().find(|one| one[key] == value)).unwrap_or(&Value::Null)
+    };
+    let container = find("containerStatuses", "name", CONTAINER);
+    Pod {
+        name: string(&about["name"]),
+        uid: string(&about["uid"]),
+        resource_version: string(&about["resourceVersion"]),
+        revision: string(&about["labels"]["controller-revision-hash"]),
+        address: status["podIP"].as_str().and_then(|address| address.parse().ok()),
+        is_running: container["state"]["running"].is_object(),
+        is_started: container["started"] == true,
+        is_ready: find("conditions", "type", "Ready")["status"] == "True",
+    }
+}
+
+fn string(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn account_file(name: &str) -> Result<String, String> {
+    let path = Path::new(ACCOUNT).join(name);
+    let content = text::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    Ok(content.trim().to_owned())
+}
+
+/// Returns an error with its causes.
+fn describe(error: &(dyn Error + 'static)) -> String {
+    let causes = std::iter::successors(Some(error), |error| (*error).source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

@@ -1,0 +1,124 @@
+"""Checks the Helm chart without a cluster (`check`), or refreshes its copy of the alert rules (`write`)."""
+
+import argparse
+import json
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from compat import parse_toml
+from nodes import Problem
+
+from packages.load import expect
+from packages.stack import ROOT, run
+
+
+CHART = ROOT / "packaging/chart"
+RULES = ROOT / "prometheus/alerts.rules.yml"
+EXAMPLES = ROOT / "tests/chart"
+JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
+INVALID = {
+    "settings.backup_foldr=/backups": "backup_foldr",
+    "settings.backup_folder=backups": "backup_folder",
+    "settings.connections=many": "connections",
+    "settings.connections=0": "connections",
+    "settings.metrics_listen=[::]:9000": "metrics_listen",
+    "settings.trusted_proxy={proxy.example}": "trusted_proxy",
+    "storage.size=10GB": "size",
+    "storage.class=fast": "class",
+    "replicas=-1": "replicas",
+    "job.run=rescue": "set replicas to 0",
+    "job.run=client": "job.args",
+}
+"""Values that must be rejected, and a part of the message."""
+RETENTION = {"10Gi": 8 << 30, "20G": 18 * 10**9 - (1 << 30), "1Gi": 1 << 28, "1.5Ti": None, "75Gi": None, "2e10": 16926258176}
+"""The initial retention for each size of the claim."""
+
+
+def render(chart: Path, *flags: object) -> str:
+    return run("helm", "template", "example", chart, *flags).decode()
+
+
+def settings(manifests: str) -> dict[str, str]:
+    found = re.findall(r'name: QUARTERMASTER_(\w+), value: (".*")', manifests)
+    return {name.lower(): json.loads(value) for name, value in found}
+
+
+def check_files(binary: Path) -> None:
+    expect(not any(path.is_symlink() for path in CHART.rglob("*")), "the chart has no links, so it can be copied")
+    is_current = (CHART / RULES.name).read_bytes() == RULES.read_bytes()
+    expect(is_current, "the chart's alert rules are current; run `scripts/tool packages.chart write`")
+    known = set(json.loads((CHART / "values.schema.json").read_bytes())["properties"]["settings"]["properties"])
+    variables = {name.lower() for name in re.findall(r"env: QUARTERMASTER_(\w+)", run(binary, "serve", "--help").decode())}
+    missing = variables - known - {"data_dir", "prepared"}
+    expect(len(variables) > 20 and not missing, f"values.schema.json has every node setting: {missing}")
+
+
+def check_settings(chart: Path) -> None:
+    rendered = settings(render(chart, "-f", EXAMPLES / "everything.yaml"))
+    expected = {"trusted_proxy": "10.0.0.0/8,fd00::/8", "drain_timeout_ms": "1000000", "drop_when_full": "false"}
+    expected |= {"request_threads": "0", "listen": "[::]:8089", "peer_listen": "[::]:8090", "metrics_listen": "[::]:8091"}
+    expect(expected.items() <= rendered.items(), f"the settings are rendered: {rendered}")
+    for size, retention in RETENTION.items():
+        found = settings(render(chart, "--set-string", f"storage.size={size}")).get("initial_retention_bytes")
+        expect(found == (retention and str(retention)), f"{size} gets a retention of {retention}: {found}")
+    tables = [{"text": 'a "b" \\ <ü>\n', "number": 1000000, "list": ["x"], "inner": {"a.b": True}}, {"text": ""}]
+    manifests = render(chart, "--skip-schema-validation", "--set-json", f"settings.tables={json.dumps(tables)}")
+    [text] = re.findall(r"quartermaster/config: \|\n(.*)", manifests)
+    parsed = json.dumps(parse_toml(text), sort_keys=True)
+    expect(parsed == json.dumps({"tables": tables}, sort_keys=True), f"tables are rendered as TOML: {text}")
+    for value, message in INVALID.items():
+        done = subprocess.run(["helm", "template", chart, "--set", value], capture_output=True, text=True, check=False)
+        expect(done.returncode and message in done.stderr, f"{value} is rejected: {done.stderr}")
+
+
+def check_templates(chart: Path) -> None:
+    run("helm", "lint", "--strict", chart)
+    default = render(chart)
+    expect("WARNING" not in default, "every value in values.yaml is known")
+    expect('unknown value "replicaCount"' in render(chart, "--set", "replicaCount=5"), "an unknown value causes a warning")
+    expect("NetworkPolicy" not in default, "the NetworkPolicy is opt-in")
+    expect("relabelings" not in render(chart, "--set", "serviceMonitor.enabled=true").lower(), "relabeling is opt-in")
+    expect("helm.sh/hook" not in default, "nothing depends on hooks")
+    for flags, partition, has_rollout in (
+        ("replicas=3", 1000, True),
+        ("image=registry.example:5000/quartermaster:0.3.0", 1000, False),
+        ("image=quartermaster:0.3.0,rollout.image=quartermaster:0.4.0", 1000, True),
+        ("image=quartermaster:0.30.0", 1000, True),
+        ("rollout.enabled=false", 0, False),
+    ):
+        manifests = render(chart, "--set", flags)
+        is_right = f"partition: {partition}\n" in manifests and ("kind: Deployment" in manifests) == has_rollout
+        expect(is_right, f"{flags} selects the right kind of rollout")
+    for job in JOBS:
+        expect("kind: Job" in render(chart, "--set", f"replicas=0,job.run={job},job.args={{--help}}"), f"{job} is a Job")
+    # `helm upgrade --reuse-values` provides only the values of the installed version.
+    shutil.copy(EXAMPLES / "released.yaml", chart / "values.yaml")
+    manifests = render(chart)
+    expect("kind: Deployment" in manifests, "the values of 0.3 get a rollout pod")
+    expect(settings(manifests)["trusted_proxy"] == "10.0.0.0/8,192.168.0.0/16", "a list can still be given as text")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/tool packages.chart", description=__doc__)
+    parser.add_argument("action", choices=("check", "write"))
+    parser.add_argument("--binary", type=Path, default=ROOT / "target/debug/quartermaster")
+    options = parser.parse_args()
+    if options.action == "write":
+        shutil.copyfile(RULES, CHART / RULES.name)
+        return
+    check_files(options.binary.resolve())
+    if shutil.which("helm"):
+        with tempfile.TemporaryDirectory() as folder:
+            chart = Path(shutil.copytree(CHART, Path(folder, "chart"), symlinks=True))
+            check_settings(chart)
+            check_templates(chart)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except Problem as problem:
+        raise SystemExit(f"error: {problem}") from None

@@ -1,0 +1,163 @@
+"""The operator and the load of the chart's campaign."""
+
+import contextlib
+import json
+import random
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from nodes import Problem, say
+
+from packages.kubelet import Kubelet, Pod
+from packages.kubernetes import get
+from packages.load import SLAVE, Api, expect
+from packages.stack import run, wait_for
+
+MAX_PAUSE = 10
+"""Seconds without an acknowledged report that count as an outage. A failover takes less than one on an idle machine."""
+
+
+def hosts(*numbers: int) -> str:
+    return " ".join(f"quartermaster-{number}.quartermaster-peers.licenses.svc" for number in numbers)
+
+
+def urls(replicas: int) -> dict[str, str]:
+    return {f"quartermaster-{number}": f"https://{hosts(number)}:8089" for number in range(replicas)}
+
+
+class Slave(threading.Thread):
+    """Reports without pause. Like an agent, it keeps its reports, and can resend them to a restored cluster."""
+
+    def __init__(self, cluster: Api) -> None:
+        super().__init__(daemon=True)
+        self.cluster, self.sending = cluster, threading.RLock()
+        self.sizes = [1]
+        """The bytes in each report. Only the last one has not been acknowledged."""
+        self.acknowledged_at, self.longest_pause = time.monotonic(), 0.0
+
+    @property
+    def reports(self) -> int:
+        return len(self.sizes) - 1
+
+    def send(self, index: int, patience: float = 60) -> str:
+        report = {"slave": SLAVE, "sequence": index + 1, "rows": [{"bytes": self.sizes[index]}]}
+        return str(self.cluster.ask("usage", report, patience=patience)["results"][0]["status"])
+
+    def send_next(self, patience: float = 60) -> None:
+        # The total reveals a report that was refused.
+        self.send(self.reports, patience)
+        self.sizes.append(random.randint(1, 10_000))
+        self.longest_pause = max(self.longest_pause, time.monotonic() - self.acknowledged_at)
+        self.acknowledged_at = time.monotonic()
+
+    def run(self) -> None:
+        while True:
+            time.sleep(0.05)
+            with self.sending, contextlib.suppress(Problem):
+                self.send_next(patience=0)
+
+    def used(self, node: str | None = None) -> int:
+        return int(self.cluster.ask("pools/campaign", node=node)["used_bytes"])
+
+    def is_counted(self, when: str) -> None:
+        with self.sending:
+            self.send_next()
+            for name in self.cluster.urls:
+                used, sent = self.used(name), sum(self.sizes[:-1])
+                expect(used == sent, f"{when}: {name} counts {sent} bytes; it says {used}")
+            say(f"{when}: all {len(self.cluster.urls)} nodes count exactly the {self.reports} reports")
+
+    def resend(self, at_least: int) -> None:
+        """Checks that the first reports have survived, and that only the others are counted when all are resent."""
+        used = self.used()
+        kept = next((count for count in range(at_least, len(self.sizes) + 1) if sum(self.sizes[:count]) == used), None)
+        expect(kept, f"{used} bytes are the first {at_least} or more reports")
+        accepted = [index for index in range(len(self.sizes)) if self.send(index) == "accepted"]
+        expect(accepted == list(range(kept or 0, len(self.sizes))), "exactly the lost reports are accepted again")
+        say(f"{kept} reports survived, and {len(accepted)} were counted when all were resent")
+
+
+class Operator:
+    """Has the CA, `kubectl` and `helm`, and runs the commands of docs/kubernetes.md in a shell."""
+
+    def __init__(self, home: Path, kubelet: Kubelet, binary: Path) -> None:
+        self.home, self.kubelet = home, kubelet
+        (home / "bin").mkdir(parents=True)
+        self.uses(binary)
+
+    def uses(self, binary: Path) -> None:
+        (self.home / "bin/quartermaster").unlink(missing_ok=True)
+        (self.home / "bin/quartermaster").symlink_to(binary)
+
+    def types(self, *commands: str) -> str:
+        """Returns the output of the last command."""
+        shell = ["env", "-C", self.home, f"XDG_CONFIG_HOME={self.home}", "bash", "-eo", "pipefail", "-c"]
+        return [run(*shell, f"PATH=$PWD/bin:$PATH; {command}").decode() for command in commands][-1]
+
+    def updates_secret(self) -> None:
+        self.types(
+            "kubectl create secret generic quartermaster-nodes --from-file nodes --dry-run=client -o yaml | kubectl replace -f -"
+        )
+
+    def upgrades(self, flags: str) -> None:
+        self.types(f"helm upgrade quartermaster chart --reuse-values {flags}")
+
+    def pod(self, prefix: str) -> Pod:
+        wait_for(f"the pod {prefix}", lambda: [] if self.kubelet.pod(prefix) else ["it is missing"])
+        return self.kubelet.pod(prefix) or self.pod(prefix)
+
+    def waits_for_log(self, prefix: str, text: str) -> None:
+        def missing() -> list[str]:
+            log = self.pod(prefix).log()
+            return [] if text in log else [log[-500:]]
+
+        wait_for(f"{prefix} to log {text!r}", missing)
+
+    def waits_for_pods(self) -> None:
+        def missing() -> list[str]:
+            found = get("statefulset/quartermaster")
+            status, replicas = found["status"], found["spec"]["replicas"]
+            counts = {status.get(key, 0) for key in ("replicas", "updatedReplicas", "availableReplicas")}
+            is_done = counts == {replicas} and status["observedGeneration"] == found["metadata"]["generation"]
+            return [] if is_done else [json.dumps(status)]
+
+        wait_for("all pods to be up to date and ready", missing)
+        expect(not self.kubelet.faults, f"no pod has failed: {self.kubelet.faults[:3]}")
+
+    def runs_job(self, name: str, flags: str = "", stdin: str = "", succeeds: bool = True) -> str:
+        """Returns the Job's log. `stdin` names a file to pass in, as `kubectl attach` would."""
+        self.types(
+            "helm get values quartermaster -o yaml | helm template quartermaster chart -f - --show-only templates/job.yaml"
+            f" --set job.run={name} {flags} | kubectl apply -f -"
+        )
+        pod = self.pod(f"quartermaster-{name}-")
+        if stdin:
+            self.types(f"kubectl wait --for=jsonpath={{.status.ready}}=1 job/quartermaster-{name} --timeout 2m")
+            if pod.process and pod.process.stdin:
+                with pod.process.stdin as pipe:
+                    pipe.write((self.home / stdin).read_bytes())
+        wait_for(f"the Job {name}", lambda: [pod.log()] if pod.exit_code is None else [])
+        expect((pod.exit_code == 0) == succeeds, f"the Job {name} {'succeeds' if succeeds else 'fails'}: {pod.log()}")
+        self.types(
+            f"kubectl wait --for=condition={'Complete' if succeeds else 'Failed'} job/quartermaster-{name}",
+            f"kubectl delete job/quartermaster-{name} --cascade=foreground",
+        )
+        return pod.log()
+
+    def node_uids(self) -> dict[str, str]:
+        return {pod.name: uid for uid, pod in list(self.kubelet.pods.items()) if pod.is_node}
+
+    @contextlib.contextmanager
+    def keeps_majority(self, slave: Slave, what: str) -> Iterator[None]:
+        with slave.sending:
+            slave.send_next()
+            self.kubelet.fewest_running, slave.longest_pause = len(slave.cluster.urls), 0
+        yield
+        with slave.sending:
+            slave.send_next()
+        fewest, pause = self.kubelet.fewest_running, slave.longest_pause
+        expect(fewest >= len(slave.cluster.urls) - 1, f"{what}: at most one node was down; only {fewest} were running")
+        expect(pause < MAX_PAUSE, f"{what}: reports were acknowledged throughout; there was a pause of {pause:.1f} s")
+        say(f"{what}: at least {fewest} nodes were running, and the longest pause was {pause:.1f} s")
