@@ -14,7 +14,6 @@ from nodes import Problem
 from packages.load import expect
 from packages.stack import ROOT, run
 
-
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"

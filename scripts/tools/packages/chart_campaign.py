@@ -41,9 +41,8 @@ def install(operator: Operator, command: str) -> Slave:
         command,
     )
     operator.waits_for_pods()
+    login(operator)
     operator.types(
-        f"quartermaster login --addr {','.join(urls(3).values())} --ca operator/ca.pem --user admin"
-        " --password-file operator/admin.password",
         "quartermaster license keygen --out issuer.pem && quartermaster key trust issuer.pem.pub",
         "echo 'quota = \"100GB\"' | quartermaster license sign --key issuer.pem --claims - --out acme.lic",
         "quartermaster license add acme.lic",
@@ -55,8 +54,18 @@ def install(operator: Operator, command: str) -> Slave:
     return slave
 
 
+def login(operator: Operator, folder: str = "operator") -> None:
+    addresses = ",".join(urls(3).values())
+    operator.types(
+        f"quartermaster login --addr {addresses} --ca {folder}/ca.pem --user admin --password-file operator/admin.password"
+    )
+
+
 def connect(operator: Operator, folder: str = "operator") -> Api:
-    return Api(urls(3), operator.types(f"cat {folder}/ca.pem"), operator.types("cat operator/admin.password"))
+    cluster = Api(urls(3), operator.types(f"cat {folder}/ca.pem"), "")
+    # On a busy machine, a restarted node could take longer to check a password than a request waits.
+    cluster.headers["Authorization"] = f"Bearer {operator.types('quartermaster token create --label load').strip()}"
+    return cluster
 
 
 def holds(operator: Operator, slave: Slave, when: str, replicas: int = 3) -> None:
@@ -141,7 +150,7 @@ def upgrade(operator: Operator) -> None:
         operator.kubelet.down.clear()
         operator.types("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
-    operator.types("quartermaster cluster upgrade --finalize")
+    operator.types("quartermaster cluster upgrade --finalize --yes")
     holds(operator, slave, "upgraded from 0.3")
     expect(operator.types("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
     expect(retention(slave) == 64 << 30, "the retention is unchanged")
@@ -262,15 +271,15 @@ def access(operator: Operator) -> None:
     with slave.sending:
         operator.types("kubectl delete secret quartermaster-operator", "kubectl delete pod quartermaster-0")
         operator.waits_for_log("quartermaster-0", "an administrator was reset")
+        login(operator)
         slave.cluster = connect(operator)
     holds(operator, slave, "administrator reset")
     with operator.keeps_majority(slave, "a new CA"):
         operator.types(
             "quartermaster cluster cert --operator-dir operator --new-ca operator-2",
             "cat operator-2/ca.pem >> operator/ca.pem",
-            f"quartermaster login --addr {','.join(urls(3).values())} --ca operator-2/ca.pem --user admin"
-            " --password-file operator/admin.password",
         )
+        login(operator, "operator-2")
         slave.cluster = connect(operator, "operator-2")
         renew(operator)
         renew(operator, "operator-2")
@@ -356,6 +365,8 @@ SCENARIOS: dict[str, Callable[[Operator], None]] = {
 
 
 def play(scenario: str, folder: Path, released: Path | None) -> None:
+    # The pods do not run as root.
+    os.umask(0o022)
     binary = Path(os.environ["QUARTERMASTER_BIN"]).resolve()
     kubelet = Kubelet(start_control_plane(folder), folder)
     kubelet.add_image(IMAGE, binary)
@@ -374,7 +385,7 @@ def play(scenario: str, folder: Path, released: Path | None) -> None:
     try:
         SCENARIOS[scenario](operator)
     except Problem:
-        say("\n".join([*kubelet.faults[:3], *(f"{pod.name}:\n{pod.log()[-2000:]}" for pod in list(kubelet.pods.values()))]))
+        say("\n".join([*kubelet.faults[:3], *(f"{pod.name}:\n{pod.log()[-1200:]}" for pod in list(kubelet.pods.values()))]))
         raise
 
 

@@ -93,7 +93,17 @@ class Operator:
 
     def types(self, *commands: str) -> str:
         """Returns the output of the last command."""
-        shell = ["env", "-C", self.home, f"XDG_CONFIG_HOME={self.home}", "bash", "-eo", "pipefail", "-c"]
+        shell = [
+            "env",
+            "-C",
+            self.home,
+            f"XDG_CONFIG_HOME={self.home}",
+            "QUARTERMASTER_TIMEOUT=1m",
+            "bash",
+            "-eo",
+            "pipefail",
+            "-c",
+        ]
         return [run(*shell, f"PATH=$PWD/bin:$PATH; {command}").decode() for command in commands][-1]
 
     def updates_secret(self) -> None:

@@ -11,7 +11,6 @@ import re
 import shlex
 import shutil
 import subprocess
-import tarfile
 import threading
 import time
 from pathlib import Path
@@ -38,7 +37,7 @@ class Pod:
     def __init__(self, kubelet: "Kubelet", found: Any, number: int) -> None:
         self.kubelet, self.about, self.spec = kubelet, found["metadata"], found["spec"]
         self.name, self.network = str(self.about["name"]), f"pod{number}"
-        self.folder = kubelet.folder / "pods" / self.about["uid"]
+        self.folder = kubelet.folder / "pods" / str(self.about["uid"])
         self.folder.mkdir(parents=True)
         self.containers = [*self.spec.get("initContainers", []), *self.spec["containers"]]
         """The running container, followed by those that run after it."""
@@ -93,9 +92,10 @@ class Pod:
 
     def volume(self, volume: Any, objects: Objects) -> Path:
         """Updates the volume's directory, with the owners and modes that a kubelet sets."""
-        group, folder = self.spec["securityContext"]["fsGroup"], self.folder / "volumes" / volume["name"]
+        group, folder = self.spec["securityContext"]["fsGroup"], self.folder / "volumes" / str(volume["name"])
         if claim := volume.get("persistentVolumeClaim"):
-            folder = self.kubelet.folder / "volumes" / objects["persistentvolumeclaims", claim["claimName"]]["metadata"]["uid"]
+            uid: str = objects["persistentvolumeclaims", claim["claimName"]]["metadata"]["uid"]
+            folder = self.kubelet.folder / "volumes" / uid
         (folder / "lost+found" if claim else folder).mkdir(0o700, parents=True, exist_ok=True)
         os.chown(folder, 0, group)
         folder.chmod(0o2775)
@@ -110,7 +110,7 @@ class Pod:
     def start(self, container: Any, volumes: dict[str, Path]) -> None:
         root, user = self.folder / "root", self.spec["securityContext"]
         if not root.exists():
-            shutil.copytree(self.kubelet.images[container["image"]], root, copy_function=os.link)
+            shutil.copytree(self.kubelet.images[container["image"]], root, symlinks=True, copy_function=os.link)
         variables = {**self.kubelet.image_variables, "KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(PORT)}
         for one in container.get("env", []):
             variables[one["name"]] = self.field(one["valueFrom"]) if "valueFrom" in one else one.get("value", "")
@@ -240,9 +240,12 @@ class Kubelet(threading.Thread):
         root = self.folder / "images" / str(len(self.images))
         files = image.program(binary) | {"etc/nsswitch.conf": (b"hosts: files\n", 0o644)}
         files["usr/bin/quartermaster"] = files.pop(f"usr/bin/{binary.name}")
-        image.write_archive(self.folder / "image.tar", files, writable=("dev", "proc"))
-        with tarfile.open(self.folder / "image.tar") as archive:
-            archive.extractall(root)
+        for path, (content, mode) in files.items():
+            (root / path).parent.mkdir(parents=True, exist_ok=True)
+            (root / path).write_bytes(content)
+            (root / path).chmod(mode)
+        (root / "proc").mkdir()
+        (root / "dev").mkdir()
         (root / "dev/stdin").symlink_to("/proc/self/fd/0")
         self.images[name] = root
 
