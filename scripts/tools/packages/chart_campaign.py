@@ -161,8 +161,8 @@ def upgrade(operator: Operator) -> None:
         operator.waits_for_log("quartermaster-2", "invalid timers")
         others_stay(operator, before, 2)
     operator.types("kubectl delete pod quartermaster-0")
-    slave_is_served = time.monotonic()
-    wait_for("pod 0 to return with the old settings", lambda: [] if slave.acknowledged_at > slave_is_served + 5 else ["no"])
+    deleted_at = time.monotonic()
+    wait_for("pod 0 to return with the old settings", lambda: [] if slave.acknowledged_at > deleted_at + 5 else ["no majority"])
     with operator.keeps_majority(slave, "rollback"):
         operator.types("helm rollback quartermaster --wait")
         holds(operator, slave, "rolled back")
@@ -307,7 +307,7 @@ def rejoin(operator: Operator, slave: Slave, survivor: int, at_least: int) -> No
 
 def stop(operator: Operator, lost: str) -> None:
     operator.upgrades("--set replicas=0")
-    operator.waits_for_pods()
+    operator.types("kubectl wait --for=delete pod/quartermaster-{0,1,2} --timeout 2m")
     operator.types(f"kubectl delete pvc {lost}", OPERATOR_SECRET)
     operator.kubelet.down.clear()
 
