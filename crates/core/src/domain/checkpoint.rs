@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::license::{self, AccountLicense};
 use super::account::locks::Begun;
+use super::account::oidc::OidcEvent;
 use super::account::state::Accounts;
 use super::account::tokens::Tokens;
 use super::account::user::Token;
@@ -128,6 +129,8 @@ enum Chunk {
     Accounting(accounting::Part),
     /// The verdict of a source in an earlier chunk (since rules version 8). Omitted if it is empty.
     SourceVerdict(Name, Arc<Verdict>),
+    /// Trust rules, group links and people (since rules version 8).
+    Oidc(Vec<OidcEvent>),
 }
 
 /// Seat data without the large collections.
@@ -244,12 +247,13 @@ fn source_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     })
 }
 
-/// Returns the chunks for token use and expired tokens. There are none before rules version 8.
+/// Returns the chunks for token use, expired tokens and OpenID Connect. There are none before rules version 8.
 fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     let used = chunked(accounts.tokens.last_used().clone().into_iter(), |part| Chunk::TokenUse(part.collect()));
     let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
     let logins = accounts.expired_logins.by_time().iter().copied();
-    used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
+    let oidc = chunked(accounts.oidc.events(), |part| Chunk::Oidc(part.collect()));
+    used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect()))).chain(oidc)
 }
 
 /// Returns the chunks for account limits, source bindings and pool owners. There are none before rules version 8.
@@ -396,6 +400,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
+        Chunk::Oidc(events) => events.iter().for_each(|event| state.accounts.oidc.apply(event)),
         Chunk::FairUse(entries) => entries.into_iter().for_each(|entry| state.fair_use.load(entry)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
@@ -488,6 +493,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::SourceVerdict(..)
         | Chunk::FairUse(_)
         | Chunk::UserSources(_)
+        | Chunk::Oidc(_)
         | Chunk::Silent(_) => {}
     }
 }

@@ -148,6 +148,12 @@ pub enum CommandKind {
     RecordTokenUse,
     /// Counts the refusals that were not audited individually. This kind has no corresponding command.
     CountRefusals,
+    /// A user's trust rules were replaced.
+    SetTrust,
+    /// A user group's links were replaced.
+    SetLinks,
+    /// An ID token was exchanged for a login.
+    SignIn,
 }
 
 /// The hash chain that a record belongs to.
@@ -185,6 +191,7 @@ impl CommandKind {
 
     /// Returns the kind's name as it appears in the journal, the CLI and the metrics.
     #[must_use]
+    #[expect(clippy::too_many_lines, reason = "one line for each kind")]
     pub const fn name(self) -> &'static str {
         match self {
             CommandKind::PassTime => "pass_time",
@@ -218,6 +225,9 @@ impl CommandKind {
             CommandKind::CreateToken => "create_token",
             CommandKind::RevokeToken => "revoke_token",
             CommandKind::RecordTokenUse => "record_token_use",
+            CommandKind::SetTrust => "set_trust",
+            CommandKind::SetLinks => "set_links",
+            CommandKind::SignIn => "sign_in",
             CommandKind::LockOut => "lock_out",
             CommandKind::CreateTicket => "create_ticket",
             CommandKind::RevokeTicket => "revoke_ticket",

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::account::oidc::OidcEvent;
 use super::account::user::{Right, Token, User};
 use super::cluster::backup::BackupEvent;
 use super::cluster::node::{NodeAddress, Ticket};
@@ -216,6 +217,8 @@ pub enum Event {
     UserBound { name: Name, source: Option<Name> },
     /// The user group that owns a pool was set or removed.
     PoolOwnerSet { pool: Name, owner: Option<Name> },
+    /// An event about OpenID Connect.
+    Oidc(Box<OidcEvent>),
 }
 
 /// A usage report and its result.

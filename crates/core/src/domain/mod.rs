@@ -155,6 +155,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
         Event::UserPut { name, user } => account::user_put(state, name, user),
         Event::UserBound { name, source } => account::binding::bound(state, name, source.as_ref()),
+        Event::Oidc(event) => state.accounts.oidc.apply(event),
         Event::UserDeleted { name } => account::user_deleted(state, name),
         Event::RolePut { name, rights, builtin } => account::role_put(state, name, rights, *builtin),
         Event::RoleDeleted { name } => drop(state.accounts.roles.remove(name)),
@@ -183,9 +184,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
         Event::Job(event) => job::evolve(state, event),
         Event::LicenseRevoked { license, series } => license::revocation::revoked(state, license, series.as_ref()),
-        Event::PolicySet { policy, choice } => {
-            state.policies.insert(*policy, *choice);
-        }
+        Event::PolicySet { policy, choice } => _ = state.policies.insert(*policy, *choice),
         Event::TimeSet { to, calendar, wrong } => cluster::time::was_set(state, *to, calendar, *wrong),
         Event::Backup(event) => cluster::backup::evolve(state, event),
         Event::ClusterRestored(restored) => cluster::restore::restored(state, restored),

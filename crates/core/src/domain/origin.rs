@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::account::oidc::OidcCommand;
 use super::account::user::UserCommand;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
 use super::cluster::node::{NodeCommand, TicketCommand};
@@ -177,9 +178,11 @@ fn user(command: &UserCommand) -> RefusedRequest {
         | UserCommand::EditUserGroup { name, .. }
         | UserCommand::DeleteUserGroup { name }
         | UserCommand::UnlockUser { name }
+        | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. } | OidcCommand::SetLinks { group: name, .. })
         | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
         UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
         UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),
+        UserCommand::Oidc(OidcCommand::SignIn(request)) => RefusedRequest::new(&request.identity.subject, &[]),
         UserCommand::RecordTokenUse { .. } => RefusedRequest::new("", &[]),
         UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[("for_ms", Some(*for_ms))]),
     }

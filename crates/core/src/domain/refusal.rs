@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::account::oidc::OidcRefusal;
 use super::account::user::Right;
 use super::cluster::policy::{Choice, Policy};
 use super::fair_use::Limit;
@@ -321,4 +322,6 @@ pub enum Refusal {
     RestrictedToken,
     /// The account has reached one of its daily limits.
     AccountLimit { limit: Limit, most: u64 },
+    /// A refusal about OpenID Connect.
+    Oidc(OidcRefusal),
 }

@@ -142,6 +142,8 @@ predicates! {
         records_token_use,
         /// Expired tokens are remembered, so that their callers get a specific error.
         remembers_expired_tokens,
+        /// Jobs and people can sign in with OpenID Connect.
+        has_oidc,
         /// Peers must send their founding mark.
         requires_founding_mark,
         /// A node whose disk is full may drop usage records before their retention ends.

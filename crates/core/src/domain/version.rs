@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::account::oidc::OidcCommand;
 use super::account::user::UserCommand;
 use super::command::Command;
 use super::name::{Name, blake3, shortened};
@@ -69,12 +70,14 @@ impl<'a> Object<'a> {
             Command::User(
                 UserCommand::EditUser { name, .. }
                 | UserCommand::EditBoundUser { name, .. }
+                | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. })
                 | UserCommand::DeleteUser { name },
             ) => Object::User(name),
             Command::User(UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name }) => Object::Role(name),
             Command::User(
                 UserCommand::PutUserGroup { name, .. }
                 | UserCommand::EditUserGroup { name, .. }
+                | UserCommand::Oidc(OidcCommand::SetLinks { group: name, .. })
                 | UserCommand::DeleteUserGroup { name },
             ) => Object::UserGroup(name),
             Command::Seat(SeatCommand::SetRules { seat_type, .. } | SeatCommand::Reserve { seat_type, .. }) => {
@@ -102,10 +105,15 @@ impl<'a> Object<'a> {
             Object::User(name) => {
                 let user = accounts.users.get(name)?;
                 let fields = (user.created, &user.roles, user.disabled, &user.slave);
-                accounts.sources.get(name).map_or_else(|| hash(&fields), |source| hash(&(fields, source)))
+                let version =
+                    accounts.sources.get(name).map_or_else(|| hash(&fields), |source| hash(&(fields, source)));
+                accounts.oidc.trust.get(name).map_or(version, |rules| hash(&(version, rules)))
             }
             Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
-            Object::UserGroup(name) => hash(accounts.user_groups.get(name)?),
+            Object::UserGroup(name) => {
+                let version = hash(accounts.user_groups.get(name)?);
+                accounts.oidc.links.get(name).map_or(version, |links| hash(&(version, links)))
+            }
             Object::SeatType(name) => {
                 let seat_type = &state.seats.types.get(name)?.name;
                 let reserved: Vec<_> =

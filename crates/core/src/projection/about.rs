@@ -55,6 +55,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::Seat(SeatEvent::Reserved { seat_type: name, .. } | SeatEvent::RulesSet { seat_type: name, .. }) => {
             name
         }
+        Event::Oidc(event) => event.object(),
         Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,
         Event::LicenseInstalled { license } => &license.label,

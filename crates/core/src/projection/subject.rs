@@ -126,6 +126,7 @@ impl Subject {
                 pools.chain(closed.totals.stacks.get(&self.name)).any(|used| used.is_over())
             }
             Event::SlaveEdited { slave, label } => self.is(slave) || self.is(label),
+            Event::Oidc(event) => self.is(event.object()),
             Event::TokenPut { token } => self.is(&token.user),
             Event::RefusalsCounted(counted) => self.is(&counted.user),
             Event::LocksEnded { locks } => locks.iter().any(|(user, _)| self.is(user)),

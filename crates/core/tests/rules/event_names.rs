@@ -1,5 +1,6 @@
 //! The names of events in the golden files.
 
+use quartermaster_core::domain::account::oidc::OidcEvent;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::job::JobEvent;
@@ -7,7 +8,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 70;
+pub(crate) const EVENTS: usize = 74;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -77,7 +78,17 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::DaySettled { .. } => "DaySettled",
         Event::UserBound { .. } => "UserBound",
         Event::RefusalsCounted(_) => "RefusalsCounted",
+        Event::Oidc(event) => oidc_name(event),
         Event::Source(event) => source_name(event),
+    }
+}
+
+const fn oidc_name(event: &OidcEvent) -> &'static str {
+    match event {
+        OidcEvent::TrustSet { .. } => "TrustSet",
+        OidcEvent::LinksSet { .. } => "LinksSet",
+        OidcEvent::PersonSet { .. } => "PersonSet",
+        OidcEvent::SignedIn { .. } => "SignedIn",
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use quartermaster_core::codec;
+use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::account::user::{Right, Token, TokenKind, User};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupEvent};
 use quartermaster_core::domain::cluster::node::{NodeAddress, Ticket};
@@ -173,6 +174,7 @@ fn events() -> Vec<Event> {
     .chain(crate::script::jobs::events())
     .chain(source_events().map(Event::Source))
     .chain(crate::fair_use::sample_events())
+    .chain(crate::oidc::sample_events())
     .collect()
 }
 
@@ -295,6 +297,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
         Refusal::AdminResetUsed,
         Refusal::RestrictedToken,
+        Refusal::Oidc(OidcRefusal::LastPassword { user: "ann".into() }),
         Refusal::SeatTokenOnly { id: 7 },
         Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },
@@ -324,7 +327,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 5] {
+fn batches() -> [(&'static str, Vec<u8>); 6] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -351,6 +354,7 @@ fn batches() -> [(&'static str, Vec<u8>); 5] {
         batch([conditional.into(), vec![moving]].concat()),
         batch(sources.into()),
         batch(owned.into()),
+        batch(crate::oidc::sample_commands()),
         batch(vec![Command::Source(assess)]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Timestamp;
+use super::{GroupLink, OidcIdentity, Timestamp, TrustRule};
 
 /// The response to a successful login.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +48,9 @@ pub struct Identity {
     /// The pools that the user's groups own; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<String>,
+    /// The OpenID Connect provider through which the user signs in; absent unless the account belongs to a person there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
     /// Notices from licenses, to be shown to users at login.
     pub notices: Vec<String>,
 }
@@ -74,6 +77,13 @@ pub struct User {
     /// absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub literal_slave: bool,
+    /// The rules by which jobs sign in as this user; absent if there are none, or if the caller lacks the
+    /// `manage_users` right.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trust: Vec<TrustRule>,
+    /// The person that the account belongs to; absent unless the account was created by signing in through a provider.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<OidcIdentity>,
     /// The time at which the user was created.
     pub created: Timestamp,
     /// The addresses from which the user is locked out after too many failed logins, up to 100; absent if there are
@@ -152,6 +162,9 @@ pub struct UserGroup {
     /// The user names of the members. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
+    /// The groups of OpenID Connect providers whose people are members; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<GroupLink>,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
     /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -204,7 +217,7 @@ pub struct Token {
     pub created: Timestamp,
     /// The time at which the token expires.
     pub expires: Option<Timestamp>,
-    /// True for a restricted API token, which cannot create tokens, users or tickets, or set passwords.
+    /// True for a restricted API token or a job's login, which cannot create tokens, users or tickets, or set passwords.
     #[serde(default)]
     pub restricted: bool,
     /// The time of the token's last use, accurate to an hour; null if no use was recorded. Uses are recorded once the
@@ -221,6 +234,8 @@ string_enum! {
         Token = "token",
         /// The request came from the cluster itself.
         System = "system",
+        /// An OpenID Connect ID token, which is used only to sign in.
+        IdToken = "id_token",
     }
 }
 

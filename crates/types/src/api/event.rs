@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, SourceVerdict, Timestamp, TokenKind,
+    Backup, Date, GroupLink, KeyAlgorithm, OidcIdentity, SeatRules, Settings, SourceLicense, SourceMeter,
+    SourceVerdict, Timestamp, TokenKind, TrustRule,
 };
 
 macro_rules! events {
@@ -126,6 +127,14 @@ events! {
     RefusalsCounted { user: String, command: String, code: String, message: String, count: u64 }
     /// A user was restricted to a source, or the restriction was removed.
     UserBound { user: String, source: Option<String> }
+    /// A user's trust rules were replaced.
+    TrustSet { user: String, rules: Vec<TrustRule> }
+    /// A user group's links were replaced.
+    LinksSet { group: String, links: Vec<GroupLink> }
+    /// An account was assigned to a person at a provider, or became an ordinary account.
+    PersonSet { user: String, identity: Option<OidcIdentity> }
+    /// The holder of an ID token signed in.
+    SignedIn { user: String, identity: OidcIdentity }
     /// A user was deleted.
     UserDeleted { user: String }
     /// A group of users was created or changed.

@@ -88,6 +88,12 @@ refusals! {
     NotYourSeat = "not_your_seat" { seat: u64 }
     SeatTokenOnly = "seat_token_only" { seat: u64 }
     RestrictedToken = "restricted_token" {}
+    RuleWithoutClaims = "rule_without_claims" {}
+    NotTrusted = "not_trusted" { user: String }
+    NoLinkedGroup = "no_linked_group" {}
+    NameInUse = "name_in_use" { user: String }
+    PersonalAccount = "personal_account" { user: String }
+    LastPassword = "last_password" { user: String }
     SeatNotGranted = "seat_not_granted" { seat: u64 }
     SeatIsBorrowed = "seat_is_borrowed" { seat: u64, user: String, until: Timestamp }
     BorrowBeyondLimit = "borrow_beyond_limit" { r#type: String, borrowed: u64, limit: u64 }

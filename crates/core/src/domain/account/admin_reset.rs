@@ -1,5 +1,6 @@
 //! Recovery of an administrator account after it was disabled, deleted or demoted, or its password was lost.
 
+use super::oidc::OidcEvent;
 use super::user::User;
 use super::{check_not_system, check_password};
 use crate::domain::cluster::ADMIN_ROLE;
@@ -35,6 +36,13 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
         created: before.map_or(state.now, |before| before.created),
     };
     let mut events = vec![Event::AdminReset { request: *request }, Event::UserPut { name: name.clone(), user }];
+    // Otherwise the person could sign in as the new administrator.
+    if state.accounts.oidc.person(name).is_some() {
+        events.push(OidcEvent::PersonSet { user: name.clone(), identity: None }.into());
+    }
+    if state.accounts.oidc.trust.contains_key(name) {
+        events.push(OidcEvent::TrustSet { user: name.clone(), rules: Vec::new() }.into());
+    }
     let ids: Vec<u64> = state.accounts.tokens.of_user(name).map(|token| token.id).collect();
     if !ids.is_empty() {
         events.push(Event::TokensEnded { ids });

@@ -5,6 +5,7 @@ pub mod binding;
 pub mod expired;
 pub mod license;
 pub mod locks;
+pub mod oidc;
 pub mod restricted;
 pub mod right;
 pub mod seat_token;
@@ -76,6 +77,7 @@ fn adds_accounts(command: &UserCommand) -> bool {
         | UserCommand::RevokeToken { .. }
         | UserCommand::RecordTokenUse { .. }
         | UserCommand::LockOut { .. }
+        | UserCommand::Oidc(_)
         | UserCommand::UnlockUser { .. }
         | UserCommand::ResetAdmin { .. } => false,
     }
@@ -101,9 +103,11 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
         UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
         UserCommand::DeleteRole { name } => delete_role(state, name),
         UserCommand::CreateToken { user, hash, kind, label, ttl_ms } => {
+            oidc::check_token(state, user, *kind, *ttl_ms)?;
             create_token(state, intent, &TokenRequest { user, hash: *hash, kind: *kind, label, ttl_ms: *ttl_ms })
         }
         UserCommand::RevokeToken { id } => revoke_token(state, *id),
+        UserCommand::Oidc(command) => oidc::decide(state, intent, command),
         UserCommand::RecordTokenUse { ids } => token_use::record(state, ids),
         UserCommand::LockOut { user, address, for_ms } => lock_out(state, user, address, *for_ms),
         UserCommand::PutUserGroup { name, roles, members } => user_group::put(state, intent, name, roles, members),
@@ -221,10 +225,15 @@ fn edit_user(
     Ok(events)
 }
 
-/// Refuses a change that leaves no enabled user who may manage users. `culprit` names the last one for the refusal.
+/// Refuses a change that leaves no enabled user who may manage users and does not depend on an identity provider.
+/// `culprit` names the last one for the refusal.
 pub(super) fn check_managed(after: &State, culprit: impl FnOnce() -> Name) -> Result<(), Refusal> {
-    let left = after.accounts.users.keys().any(|name| has_right(after, name, Right::ManageUsers));
-    if left { Ok(()) } else { Err(Refusal::LastAdministrator { user: culprit() }) }
+    let mut managers = after.accounts.users.keys().filter(|name| has_right(after, name, Right::ManageUsers)).peekable();
+    if managers.peek().is_none() {
+        return Err(Refusal::LastAdministrator { user: culprit() });
+    }
+    let has_password = managers.any(|name| after.accounts.oidc.person(name).is_none());
+    if has_password { Ok(()) } else { Err(oidc::OidcRefusal::LastPassword { user: culprit() }.into()) }
 }
 
 fn check_managed_after(state: &State, events: &[Event], culprit: &Name) -> Result<(), Refusal> {
@@ -240,10 +249,11 @@ fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name)
     if *name != intent.actor.user {
         check_not_above(state, intent, name, before)?;
     }
+    oidc::check_not_personal(state, name)?;
     let user = User { password: password.clone(), password_version: before.password_version + 1, ..before.clone() };
     let asking = match intent.actor.credential {
         Credential::Token { id, .. } => Some(id),
-        Credential::Password { .. } | Credential::System => None,
+        Credential::Password { .. } | Credential::System | Credential::IdToken => None,
     };
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     events.extend(end_logins(state, name, asking));
@@ -413,6 +423,7 @@ pub(super) fn user_deleted(state: &mut State, name: &Name) {
     state.accounts.user_groups.remove_user(name);
     state.accounts.locks.forget_user(name);
     state.accounts.sources.remove(name);
+    state.accounts.oidc.remove_user(name);
     seat::user_gone(state, name);
 }
 

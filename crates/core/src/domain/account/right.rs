@@ -1,10 +1,11 @@
 //! Authorization: a table that maps each command to the right it requires. Anything that the table does not
 //! explicitly allow is denied.
 
+use super::oidc::OidcCommand;
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
 use super::{license, restricted, seat_token};
 use crate::domain::cluster::node::NodeCommand;
-use crate::domain::command::{Command, Intent};
+use crate::domain::command::{Command, CommandKind, Intent};
 use crate::domain::job::{self, JobCommand};
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
@@ -24,6 +25,8 @@ enum Needs {
     Right(Right),
     /// The actor must be this user or have this right.
     Self_(Name, Right),
+    /// An ID token that a node has verified.
+    IdToken,
 }
 
 fn needs(state: &State, command: &Command) -> Needs {
@@ -80,7 +83,9 @@ fn needs_of_user(state: &State, command: &UserCommand) -> Needs {
         | UserCommand::PutUserGroup { .. }
         | UserCommand::EditUserGroup { .. }
         | UserCommand::DeleteUserGroup { .. }
+        | UserCommand::Oidc(OidcCommand::SetTrust { .. } | OidcCommand::SetLinks { .. })
         | UserCommand::UnlockUser { .. } => Needs::Right(Right::ManageUsers),
+        UserCommand::Oidc(OidcCommand::SignIn(_)) => Needs::IdToken,
         UserCommand::ChangePassword { name, .. } => Needs::Self_(name.clone(), Right::ManageUsers),
         UserCommand::CreateToken { user, .. } => Needs::Self_(user.clone(), Right::ManageUsers),
         UserCommand::RevokeToken { id } => match state.accounts.tokens.get(*id) {
@@ -129,6 +134,7 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
     }
     let good = match intent.actor.credential {
         Credential::System => true,
+        Credential::IdToken => state.rules.has_oidc() && intent.command.kind() == CommandKind::SignIn,
         Credential::Password { version } => {
             live_user(state, &intent.actor.user).is_some_and(|user| user.password_version == version)
         }
@@ -153,7 +159,8 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
         |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
     match needs(state, &intent.command) {
         Needs::System if system => Ok(()),
-        Needs::System => Err(Refusal::NotAllowed { needs: Right::ManageCluster }),
+        Needs::IdToken if actor.credential == Credential::IdToken => Ok(()),
+        Needs::System | Needs::IdToken => Err(Refusal::NotAllowed { needs: Right::ManageCluster }),
         Needs::RightOrSystem(_) if system => Ok(()),
         Needs::Self_(name, _) if !system && name == actor.user => Ok(()),
         Needs::RightOrSystem(right) | Needs::Right(right) | Needs::Self_(_, right) => {

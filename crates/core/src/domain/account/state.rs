@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::expired::ExpiredTokens;
 use super::license::AccountLicenses;
 use super::locks::Locks;
+use super::oidc::Oidc;
 use super::tokens::Tokens;
 use super::user::{Role, Token, TokenKind, User};
 use super::user_group::UserGroups;
@@ -44,6 +45,8 @@ pub struct Accounts {
     /// The one source that a user may report on, by the user's name.
     #[serde(skip)]
     pub sources: Map<Name, Name>,
+    #[serde(skip)]
+    pub oidc: Oidc,
 }
 
 impl Accounts {
@@ -56,7 +59,7 @@ impl Accounts {
     pub(super) fn remember_expired(&mut self, token: &Token) {
         match token.kind {
             TokenKind::Api | TokenKind::Restricted => self.expired_tokens.insert(token.expires, token.hash),
-            TokenKind::Session => self.expired_logins.insert(token.expires, token.hash),
+            TokenKind::Session | TokenKind::Job => self.expired_logins.insert(token.expires, token.hash),
             TokenKind::Seat => {}
         }
     }

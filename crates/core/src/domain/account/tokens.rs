@@ -14,9 +14,12 @@ pub struct Tokens {
     by_hash: Map<Hash, u64>,
     by_owner: Set<(Name, u64)>,
     deadlines: Set<(Moment, u64)>,
-    /// Number of tokens per user, excluding seat tokens.
+    /// Number of tokens per user, excluding seat tokens and job logins.
     #[serde(skip)]
     counts: Map<Name, usize>,
+    /// Number of job logins per user.
+    #[serde(skip)]
+    job_logins: Map<Name, usize>,
     /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`].
     #[serde(skip)]
     long_lived: Set<(Moment, u64)>,
@@ -62,10 +65,16 @@ impl Tokens {
         ids.filter_map(|(_, id)| self.by_id.get(id))
     }
 
-    /// Returns how many tokens a user has. Seat tokens are not counted: they end with their seat.
+    /// Returns how many tokens a user has. Seat tokens and job logins are not counted: they have limits of their own.
     #[must_use]
     pub fn count_of(&self, user: &Name) -> usize {
         self.counts.get(user).copied().unwrap_or(0)
+    }
+
+    /// Returns how many job logins a user has.
+    #[must_use]
+    pub fn job_logins_of(&self, user: &Name) -> usize {
+        self.job_logins.get(user).copied().unwrap_or(0)
     }
 
     /// Returns when the next token expires.
@@ -129,15 +138,17 @@ impl Tokens {
 
     /// Adds a token to its user's count, or subtracts it.
     fn count(&mut self, token: &Token, added: bool) {
-        if token.kind == TokenKind::Seat {
-            return;
-        }
-        let count = self.count_of(&token.user);
+        let counts = match token.kind {
+            TokenKind::Seat => return,
+            TokenKind::Job => &mut self.job_logins,
+            TokenKind::Session | TokenKind::Api | TokenKind::Restricted => &mut self.counts,
+        };
+        let count = counts.get(&token.user).copied().unwrap_or(0);
         let count = if added { count + 1 } else { count.saturating_sub(1) };
         if count == 0 {
-            self.counts.remove(&token.user);
+            counts.remove(&token.user);
         } else {
-            self.counts.insert(token.user.clone(), count);
+            counts.insert(token.user.clone(), count);
         }
     }
 

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::oidc::OidcCommand;
 use crate::domain::command::CommandKind;
 use crate::domain::name::{Hash, Name, Set, SlaveId};
 use crate::domain::time::Moment;
@@ -35,6 +36,8 @@ pub enum Credential {
         /// [`Token::version`] at the time.
         version: u32,
     },
+    /// An ID token that the accepting node has verified. It is valid only for signing in. Since rules version 8.
+    IdToken,
 }
 
 /// A permission that a role can grant. New variants go at the end.
@@ -114,7 +117,7 @@ pub struct Role {
 /// An account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// argon2id hash in PHC form.
+    /// argon2id hash in PHC form; empty for a person who signs in through a provider.
     pub password: Name,
     /// Incremented whenever the password, the roles or `disabled` change, which invalidates cached verifications.
     pub password_version: u64,
@@ -140,6 +143,8 @@ pub enum TokenKind {
     Seat,
     /// An API token that cannot create credentials. Only under rules version 8 or newer.
     Restricted,
+    /// A login that a job got for its ID token. It cannot create credentials. Only under rules version 8 or newer.
+    Job,
 }
 
 impl TokenKind {
@@ -147,6 +152,12 @@ impl TokenKind {
     #[must_use]
     pub const fn is_api(self) -> bool {
         matches!(self, TokenKind::Api | TokenKind::Restricted)
+    }
+
+    /// Returns true for a login or an API token that cannot create credentials.
+    #[must_use]
+    pub const fn is_restricted(self) -> bool {
+        matches!(self, TokenKind::Restricted | TokenKind::Job)
     }
 }
 
@@ -276,6 +287,8 @@ pub enum UserCommand {
         slave: Option<Option<SlaveId>>,
         source: Option<Name>,
     },
+    /// Changes trust rules or group links, or signs in with an ID token. Only under rules version 8 or newer.
+    Oidc(OidcCommand),
 }
 
 impl UserCommand {
@@ -298,6 +311,7 @@ impl UserCommand {
             UserCommand::UnlockUser { .. } => CommandKind::UnlockUser,
             UserCommand::ResetAdmin { .. } => CommandKind::ResetAdmin,
             UserCommand::RecordTokenUse { .. } => CommandKind::RecordTokenUse,
+            UserCommand::Oidc(command) => command.kind(),
         }
     }
 }

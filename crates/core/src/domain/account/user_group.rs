@@ -20,7 +20,7 @@ pub const MAX_USER_GROUPS: usize = 1_000;
 /// Maximum number of members of a group. Deleting a group visits all of them.
 pub const MAX_GROUP_MEMBERS: usize = 5_000;
 /// Maximum number of groups of one user. Every check of the user's rights reads all of them.
-const MAX_GROUPS_PER_USER: usize = 100;
+pub(super) const MAX_GROUPS_PER_USER: usize = 100;
 /// Maximum number of members that one command adds or removes. The rights of each are compared with the actor's.
 pub const MAX_MEMBER_CHANGES: usize = 1_000;
 // A membership change visits every member and every user who may manage users, so both numbers have to be limited.
@@ -164,7 +164,7 @@ pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> 
     Ok(std::iter::once(Event::UserGroupDeleted { name: name.clone() }).chain(pool_owner::disown(state, name)).collect())
 }
 
-fn find_group<'a>(state: &'a State, name: &Name) -> Result<&'a UserGroup, Refusal> {
+pub(super) fn find_group<'a>(state: &'a State, name: &Name) -> Result<&'a UserGroup, Refusal> {
     state.accounts.user_groups.get(name).ok_or_else(|| Refusal::NoSuchUserGroup { group: name.clone() })
 }
 
@@ -229,4 +229,5 @@ pub(in crate::domain) fn deleted(state: &mut State, name: &Name) {
     let group = state.accounts.user_groups.get(name).expect("a deleted group was put before");
     let members: Vec<Name> = group.members.iter().cloned().collect();
     license::recount(state, &members, |state| state.accounts.user_groups.remove(name));
+    state.accounts.oidc.links.remove(name);
 }

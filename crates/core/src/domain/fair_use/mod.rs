@@ -168,8 +168,8 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
 /// Returns true if any account or seat holder can generate this kind of audit record at will. Returning a seat and
 /// revoking a token are always allowed, because taking the seat or creating the token was already counted.
 const fn is_self_service(kind: CommandKind) -> bool {
-    use CommandKind::{BorrowSeat, ChangePassword, ClaimSeat, CloseSession, CreateToken, SubmitJob, TakeSeat};
-    matches!(kind, CreateToken | ChangePassword | TakeSeat | ClaimSeat | BorrowSeat | SubmitJob | CloseSession)
+    use CommandKind::{BorrowSeat, ChangePassword, ClaimSeat, CloseSession, CreateToken, SignIn, SubmitJob, TakeSeat};
+    matches!(kind, CreateToken | SignIn | ChangePassword | TakeSeat | ClaimSeat | BorrowSeat | SubmitJob | CloseSession)
 }
 
 /// Refuses an intent that would add to the audit records of an account that has reached its limit.

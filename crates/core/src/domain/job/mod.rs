@@ -301,7 +301,7 @@ pub(super) fn due(state: &State, at: Moment) -> Option<Vec<Event>> {
 pub fn session_of(state: &State, credential: Credential) -> Option<u64> {
     match credential {
         Credential::Token { id, .. } => state.seats.tokens.get(&id).copied(),
-        Credential::Password { .. } | Credential::System => None,
+        Credential::Password { .. } | Credential::System | Credential::IdToken => None,
     }
 }
 

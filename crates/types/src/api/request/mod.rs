@@ -9,12 +9,14 @@
 mod account;
 mod cluster;
 mod license;
+mod oidc;
 mod pool;
 mod seat;
 
 pub use account::*;
 pub use cluster::*;
 pub use license::*;
+pub use oidc::*;
 pub use pool::*;
 pub use seat::*;
 

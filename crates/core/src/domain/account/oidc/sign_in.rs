@@ -1,0 +1,152 @@
+//! Turns a verified ID token into a login. The actor of the command is the account to sign in to, so that the account's
+//! limits apply.
+
+use serde::{Deserialize, Serialize};
+
+use super::{GroupLink, Identity, OidcEvent, OidcRefusal, TrustRule, check_claim};
+use crate::domain::account::right::live_user;
+use crate::domain::account::user::{Token, TokenKind, User};
+use crate::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_GROUPS_PER_USER};
+use crate::domain::account::{MAX_TOKENS, MAX_USERS, TokenRequest, check_not_system, create_token, license};
+use crate::domain::command::Intent;
+use crate::domain::event::Event;
+use crate::domain::evolve;
+use crate::domain::name::{Hash, Name, Set, check_new_name, check_range};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::State;
+
+/// Maximum number of job logins of one user. A whole fleet may share a user. At the limit, a new login evicts the oldest.
+pub const MAX_JOB_LOGINS_PER_USER: usize = 50_000;
+/// Jobs can sign in only while the cluster has fewer tokens than this, so that there is always room for other logins.
+const MAX_TOKENS_FOR_JOBS: usize = MAX_TOKENS / 2;
+
+/// A sign-in with an ID token that the accepting node has verified.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignIn {
+    pub identity: Identity,
+    pub holder: Holder,
+    /// SHA-256 of the new login's token.
+    pub hash: Hash,
+}
+
+/// What the node has found in the ID token. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Holder {
+    /// A job whose token has the claims of this rule.
+    Job(TrustRule),
+    /// A person in these groups of the provider. Groups that no link names are left out.
+    Person(Vec<Name>),
+}
+
+pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result<Vec<Event>, Refusal> {
+    check_claim("subject", &request.identity.subject)?;
+    match &request.holder {
+        Holder::Job(rule) => job(state, &intent.actor.user, request, rule),
+        Holder::Person(groups) => person(state, intent, request, groups),
+    }
+}
+
+fn signed_in(user: &Name, request: &SignIn) -> Event {
+    OidcEvent::SignedIn { user: user.clone(), identity: request.identity.clone() }.into()
+}
+
+fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result<Vec<Event>, Refusal> {
+    let is_trusted = rule.provider == request.identity.provider && state.accounts.oidc.rules_of(user).contains(rule);
+    if !is_trusted || live_user(state, user).is_none() {
+        return Err(OidcRefusal::NotTrusted { user: user.clone() }.into());
+    }
+    let tokens = &state.accounts.tokens;
+    if tokens.with_hash(&request.hash).is_some() {
+        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+    }
+    let mut events = vec![signed_in(user, request)];
+    if tokens.job_logins_of(user) >= MAX_JOB_LOGINS_PER_USER {
+        let oldest = tokens.of_user(user).find(|token| token.kind == TokenKind::Job);
+        events.extend(oldest.map(|oldest| Event::TokensEnded { ids: vec![oldest.id] }));
+    } else if tokens.len() >= MAX_TOKENS_FOR_JOBS {
+        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS_FOR_JOBS as u64 });
+    }
+    let token = Token {
+        id: state.accounts.next_token,
+        version: 1,
+        user: user.clone(),
+        hash: request.hash,
+        kind: TokenKind::Job,
+        label: rule.label(),
+        created: state.now,
+        expires: state.now.plus_ms(state.settings.session_ms),
+    };
+    events.push(Event::TokenPut { token });
+    Ok(events)
+}
+
+/// Signs a person in, creating their account if necessary, and sets their membership of all linked groups. A person who
+/// is no longer in any of them gets no login, and loses their tokens.
+fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> Result<Vec<Event>, Refusal> {
+    let (oidc, user, identity) = (&state.accounts.oidc, &intent.actor.user, &request.identity);
+    let groups: Set<Name> = groups.iter().cloned().collect();
+    let admits = |link: &GroupLink| link.provider == identity.provider && groups.contains(&link.group);
+    let linked = oidc.links.iter().filter(|(_, links)| links.iter().any(admits));
+    let linked: Set<Name> = linked.map(|(group, _)| group.clone()).collect();
+    let mut events = match oidc.account_of(identity) {
+        Some(known) if known == user => Vec::new(),
+        Some(_) => return Err(OidcRefusal::NotTrusted { user: user.clone() }.into()),
+        None if linked.is_empty() => return Err(OidcRefusal::NoLinkedGroup.into()),
+        None => vec![new_account(state, user)?],
+    };
+    if oidc.person(user) != Some(identity) {
+        events.push(OidcEvent::PersonSet { user: user.clone(), identity: Some(identity.clone()) }.into());
+    }
+    events.extend(memberships(state, user, &linked)?);
+    if linked.is_empty() {
+        let ids: Vec<u64> = state.accounts.tokens.of_user(user).map(|token| token.id).collect();
+        events.extend((!ids.is_empty()).then_some(Event::TokensEnded { ids }));
+        return if events.is_empty() { Err(OidcRefusal::NoLinkedGroup.into()) } else { Ok(events) };
+    }
+    license::check_seats(state, &events)?;
+    let mut after = state.clone();
+    events.iter().for_each(|event| evolve(&mut after, event));
+    if live_user(&after, user).is_none() {
+        return Err(OidcRefusal::NotTrusted { user: user.clone() }.into());
+    }
+    let groups = after.accounts.user_groups.of_user(user).count();
+    check_range("groups of a user", groups as u64, 0, MAX_GROUPS_PER_USER as u64)?;
+    let (label, ttl_ms) = (&identity.provider, state.settings.session_ms);
+    let login = TokenRequest { user, hash: request.hash, kind: TokenKind::Session, label, ttl_ms };
+    events.push(signed_in(user, request));
+    events.extend(create_token(&after, intent, &login)?);
+    Ok(events)
+}
+
+/// Returns an account without a password or roles. Names change hands, so an existing account is never taken over.
+fn new_account(state: &State, name: &Name) -> Result<Event, Refusal> {
+    check_new_name(state.rules, "user", name)?;
+    check_not_system(name)?;
+    if state.accounts.users.contains_key(name) {
+        return Err(OidcRefusal::NameInUse { user: name.clone() }.into());
+    }
+    if state.accounts.users.len() >= MAX_USERS {
+        return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
+    }
+    let (password, roles) = (Name::default(), Set::new());
+    let user = User { password, password_version: 1, roles, disabled: false, slave: None, created: state.now };
+    Ok(Event::UserPut { name: name.clone(), user })
+}
+
+/// Returns the events that make `wanted` the only linked groups that a user is in.
+fn memberships(state: &State, user: &Name, wanted: &Set<Name>) -> Result<Vec<Event>, Refusal> {
+    let mut events = Vec::new();
+    for name in state.accounts.oidc.links.keys() {
+        let Some(group) = state.accounts.user_groups.get(name) else { continue };
+        let (joined, left) = match (group.members.contains(user), wanted.contains(name)) {
+            (false, true) => {
+                check_range("members", group.members.len() as u64 + 1, 0, MAX_GROUP_MEMBERS as u64)?;
+                (vec![user.clone()], Vec::new())
+            }
+            (true, false) => (Vec::new(), vec![user.clone()]),
+            (true, true) | (false, false) => continue,
+        };
+        events.push(Event::UserGroupMembers { name: name.clone(), joined, left });
+    }
+    Ok(events)
+}
