@@ -63,8 +63,8 @@ fn malformed_bodies_get_a_4xx_api_error_on_every_write() {
             if body.len() > 1 << 20 && path != "/api/v1/usage" && path != "/api/v1/licenses" {
                 continue;
             }
-            // This route's body is optional.
-            if body.is_empty() && path == "/api/v1/headroom" {
+            // The bodies of these routes are optional.
+            if body.is_empty() && matches!(path.as_str(), "/api/v1/headroom" | "/api/v1/oidc/check") {
                 continue;
             }
             let what = format!("{method} {path} with {what}");

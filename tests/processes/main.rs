@@ -33,6 +33,7 @@ mod manual;
 mod membership;
 mod names;
 mod node;
+mod oidc;
 mod outages;
 mod output;
 mod overview;

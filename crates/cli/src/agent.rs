@@ -143,6 +143,7 @@ impl Run {
         node::start_logging(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
         self.config.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
         // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
+        let signed_in = options.clone();
         let connect = move || -> Result<Client, ClientError> {
             options.ca.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
             options.connect().map_err(|failure| ClientError::Config(failure.to_string().trim().to_owned()))
@@ -150,7 +151,7 @@ impl Run {
         let agent = Agent::open(config, connect)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-        runtime.block_on(async {
+        let ended = runtime.block_on(async {
             let failed = |error: std::io::Error| Failure::failed(format!("cannot install a signal handler: {error}"));
             let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
             let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
@@ -169,7 +170,9 @@ impl Run {
             } else {
                 Ok(agent.run(stop).await?)
             }
-        })
+        });
+        runtime.block_on(signed_in.sign_out());
+        ended
     }
 }
 

@@ -2,12 +2,12 @@
 //! never from arguments, which other users of the machine can read.
 
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Proxy, Secret};
+use quartermaster_client::{AsOf, Client, ClientConfig, Credential, IdToken, Proxy, Secret};
 use quartermaster_types::text::MAX_FILE_BYTES;
 
 use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
@@ -17,6 +17,9 @@ use crate::warnings;
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
+
+/// Maximum time to wait for the end of an ID token's login, which would otherwise expire by itself.
+const MAX_SIGN_OUT_TIME: Duration = Duration::from_secs(2);
 
 /// The cluster's addresses and the user's credentials.
 #[derive(Debug, Clone, Args)]
@@ -40,6 +43,9 @@ pub(super) struct ClientOptions {
     /// File with a token to use instead of a user name and password, or - for standard input
     #[arg(long, global = true, env = "QUARTERMASTER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// File with an OpenID Connect ID token, such as that of a CI job or a pod, or - for standard input
+    #[arg(long, global = true, env = "QUARTERMASTER_ID_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
+    id_token_file: Option<PathBuf>,
     /// The saved login to use [default: the current one]
     #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
     context: Option<String>,
@@ -58,6 +64,9 @@ pub(super) struct ClientOptions {
     /// The client for `--at`. It remembers which point in history the responses describe.
     #[arg(skip)]
     as_of_client: OnceLock<Client>,
+    /// The ID token, and the first client that used it. All clients of a command share one login.
+    #[arg(skip)]
+    id_token: Arc<OnceLock<(IdToken, Client)>>,
     /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
     stored: Option<(String, Stored)>,
@@ -97,6 +106,10 @@ impl ClientOptions {
 
     /// Returns the options for a new login: without the stored token, and with the stored user or one from a prompt.
     pub(super) fn for_login(&self) -> Result<ClientOptions, Failure> {
+        if self.id_token_file().is_some() {
+            return Err(Failure::usage("a login from an ID token cannot be saved")
+                .hint("pass --id-token-file to each command, or set QUARTERMASTER_ID_TOKEN_FILE"));
+        }
         let mut options = self.clone();
         if options.user.is_none() && options.token_file.is_none() {
             options.user = match self.stored() {
@@ -146,6 +159,9 @@ impl ClientOptions {
     }
 
     fn explain_credentials(&self, failure: Failure) -> Failure {
+        if self.id_token_file().is_some() {
+            return failure;
+        }
         if let Some(file) = &self.token_file {
             let file = file.display();
             return failure.hint(format!("the token in {file} is invalid, expired or revoked: create a new one"));
@@ -175,7 +191,35 @@ impl ClientOptions {
 
     /// Returns true if the password or token comes from a file, so that nothing is prompted for.
     pub(super) const fn has_secret_file(&self) -> bool {
-        self.token_file.is_some() || self.password_file.is_some()
+        self.token_file.is_some() || self.password_file.is_some() || self.id_token_file.is_some()
+    }
+
+    /// Returns the ID token file, unless a token file or a password file takes precedence.
+    fn id_token_file(&self) -> Option<&Path> {
+        self.id_token_file.as_deref().filter(|_| self.token_file.is_none() && self.password_file.is_none())
+    }
+
+    /// Returns a client that signs in with the ID token in this file.
+    fn connect_with_id_token(&self, path: &Path) -> Result<Client, Failure> {
+        let id_token = match self.id_token.get() {
+            Some((id_token, _)) => id_token.clone(),
+            None => {
+                // Reading it now reports a bad file early. A pipe can be read only once.
+                let token = prompt::read_secret(path, "ID token")?;
+                let can_reread = path != Path::new("-") && path.is_file();
+                if can_reread { IdToken::from_file(path) } else { IdToken::new(token) }.with_user(self.user.clone())
+            }
+        };
+        let client = self.client_with(Credential::None, Some(&id_token))?.with_id_token(id_token.clone())?;
+        self.id_token.get_or_init(|| (id_token, client.clone()));
+        Ok(client)
+    }
+
+    /// Ends the login that an ID token was exchanged for, if any.
+    pub(super) async fn sign_out(&self) {
+        if let Some((_, client)) = self.id_token.get() {
+            drop(tokio::time::timeout(MAX_SIGN_OUT_TIME, client.end_id_token_login()).await);
+        }
     }
 
     /// Returns true if the addresses come from the environment.
@@ -186,7 +230,10 @@ impl ClientOptions {
 
     /// Returns a client with credentials, prompting for the password if necessary.
     pub(super) fn connect(&self) -> Result<Client, Failure> {
-        let client = self.client(self.credential()?)?;
+        let client = match self.id_token_file() {
+            Some(path) => self.connect_with_id_token(path)?,
+            None => self.client(self.credential()?)?,
+        };
         Ok(match &self.at {
             Some(when) => self.as_of_client.get_or_init(|| client.at(when)).clone(),
             None => client,
@@ -239,7 +286,7 @@ impl ClientOptions {
     /// Asks for confirmation only under a stored login. Existing scripts pass credentials, and must not start to be
     /// prompted when they run on a terminal.
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
-        let is_stored = self.stored.is_some() && self.user.is_none() && self.token_file.is_none();
+        let is_stored = self.stored.is_some() && self.user.is_none() && !self.has_secret_file();
         self.confirm(question, yes || !is_stored || !prompt::is_terminal())
     }
 
@@ -252,7 +299,7 @@ impl ClientOptions {
     /// options have none.
     pub(super) fn with_defaults_from(&self, file: &AgentSettings) -> ClientOptions {
         let given = self.clone();
-        let own_credential = given.user.is_some() || given.password_file.is_some() || given.token_file.is_some();
+        let own_credential = given.user.is_some() || given.has_secret_file();
         let from_file = |path: &Option<PathBuf>| path.clone().filter(|_| !own_credential);
         ClientOptions {
             addr: if given.addr.is_empty() { file.addr.clone() } else { given.addr },
@@ -261,14 +308,15 @@ impl ClientOptions {
             user: given.user.or_else(|| file.user.clone().filter(|_| !own_credential)),
             password_file: given.password_file.or_else(|| from_file(&file.password_file)),
             token_file: given.token_file.or_else(|| from_file(&file.token_file)),
+            id_token_file: given.id_token_file.or_else(|| from_file(&file.id_token_file)),
             ..given
         }
     }
 
     /// Returns the file that the credential is read from, if any.
     pub(super) fn credential_files(&self) -> Vec<PathBuf> {
-        let files = self.token_file.iter().chain(&self.password_file).filter(|path| path.as_os_str() != "-");
-        files.take(1).cloned().collect()
+        let files = self.token_file.iter().chain(&self.password_file).chain(&self.id_token_file);
+        files.filter(|path| path.as_os_str() != "-").take(1).cloned().collect()
     }
 
     /// Returns the URL of the HTTP proxy. An empty `--proxy` overrides the one in the context.
@@ -292,6 +340,10 @@ impl ClientOptions {
     }
 
     fn client(&self, credential: Credential) -> Result<Client, Failure> {
+        self.client_with(credential, None)
+    }
+
+    fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
         let ca_pem = self.ca_pem()?;
         let mut nodes = self.given_nodes();
         if nodes.is_empty() {
@@ -299,7 +351,7 @@ impl ClientOptions {
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
-        super::times::set_cluster(&config, proxy.as_ref());
+        super::times::set_cluster(&config, proxy.as_ref(), id_token);
         let client = Client::with_proxy(config, proxy)?;
         let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {

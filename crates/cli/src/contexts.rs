@@ -139,6 +139,7 @@ impl Contexts {
             (CONTEXT_VARIABLE, "", variable(CONTEXT_VARIABLE).is_some_and(|pinned| pinned != name)),
             (ADDR_VARIABLE, "", !stored.has_all(&pinned_nodes())),
             ("QUARTERMASTER_TOKEN_FILE", "the login of ", true),
+            ("QUARTERMASTER_ID_TOKEN_FILE", "the login of ", true),
             (
                 "QUARTERMASTER_USER",
                 "the login of ",

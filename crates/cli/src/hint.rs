@@ -2,6 +2,7 @@
 
 use quartermaster_api::api::refusal_messages::{describe, describe_not_found};
 use quartermaster_client::ApiError;
+use quartermaster_client::types::ID_TOKEN_REJECTED;
 
 pub(super) const LOGIN: &str =
     "sign in: quartermaster login --addr URL --ca FILE --user NAME; or add --token-file FILE";
@@ -10,7 +11,7 @@ pub(super) const LOGIN: &str =
 ///
 /// Known errors are looked up by their code and numbers, so the hint does not depend on the node's version.
 pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
-    if status == 401 {
+    if status == 401 && error.code != ID_TOKEN_REJECTED {
         return Some(LOGIN.to_owned());
     }
     if let Some(refusal) = error.refusal() {

@@ -35,6 +35,7 @@ mod login;
 mod man;
 mod message;
 mod new_credential;
+mod oidc;
 mod period;
 mod pool;
 mod position;
@@ -165,6 +166,9 @@ enum Command {
     /// Manage API tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
+    /// Check the OpenID Connect providers that jobs and people sign in through
+    #[command(subcommand)]
+    Oidc(oidc::OidcCommand),
     /// Sign in to a cluster and save the login for later commands
     Login(login::Login),
     /// Sign out and revoke the saved token
@@ -347,6 +351,7 @@ impl Cli {
                 }),
             }
         });
+        runtime.block_on(context.client.sign_out());
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
         ended.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
@@ -397,6 +402,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::UserGroup(command) => command.run(context).await,
         Command::Role(command) => command.run(context).await,
         Command::Token(command) => command.run(context).await,
+        Command::Oidc(command) => command.run(context).await,
         Command::Login(login) => login.run(context).await,
         Command::Logout => login::logout(context).await,
         Command::Whoami => user::UserCommand::Whoami.run(context).await,

@@ -11,13 +11,17 @@ use super::{Failure, files};
 
 /// Maximum size of a file with a secret, so that naming the wrong file cannot exhaust memory.
 const MAX_SECRET_BYTES: usize = 16 << 10;
+/// The start of every JWT, which is `{"` in base64.
+const JWT_PREFIX: &str = "eyJ";
 /// A lower bound on the length of a token.
 const MIN_TOKEN_CHARS: usize = 40;
 
 /// Reads a secret from a file, or from standard input for `-`.
 pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
     // The usual "file not found" error would print the token.
-    if path.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.len() > MIN_TOKEN_CHARS) && !path.exists() {
+    let is_token =
+        |name: &str| (name.starts_with(PREFIX) || name.starts_with(JWT_PREFIX)) && name.len() > MIN_TOKEN_CHARS;
+    if path.to_str().is_some_and(is_token) && !path.exists() {
         return Err(Failure::usage(format!("the path given for the {what} file looks like a token"))
             .hint("write the token to a file and pass that file's path"));
     }

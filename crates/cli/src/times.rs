@@ -10,14 +10,16 @@ use std::time::Duration;
 
 use quartermaster_api::fields::name;
 use quartermaster_client::types::Timestamp;
-use quartermaster_client::{Client, ClientConfig, Proxy, Request};
+use quartermaster_client::{Client, ClientConfig, Credential, IdToken, Proxy, Request};
 use quartermaster_replica::Zone;
 
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
+type Connection = (ClientConfig, Option<Proxy>, Option<IdToken>);
+
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
-static CLUSTER: Mutex<Option<(ClientConfig, Option<Proxy>)>> = Mutex::new(None);
+static CLUSTER: Mutex<Option<Connection>> = Mutex::new(None);
 static ZONE: OnceLock<(String, Zone)> = OnceLock::new();
 
 /// Switches from RFC 3339, which JSON and CSV output keep, to short times.
@@ -26,8 +28,8 @@ pub(super) fn enable() {
 }
 
 /// Sets the cluster to request the time zone from.
-pub(super) fn set_cluster(config: &ClientConfig, proxy: Option<&Proxy>) {
-    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) = Some((config.clone(), proxy.cloned()));
+pub(super) fn set_cluster(config: &ClientConfig, proxy: Option<&Proxy>, id_token: Option<&IdToken>) {
+    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) = Some((config.clone(), proxy.cloned(), id_token.cloned()));
 }
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
@@ -86,7 +88,10 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let (mut config, proxy) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    let (mut config, proxy, id_token) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    if let Some(id_token) = id_token {
+        config.credential = Credential::Bearer(id_token.current_login()?);
+    }
     config.timeout = Some(config.timeout.map_or(MAX_LOOKUP_TIME, |timeout| timeout.min(MAX_LOOKUP_TIME)));
     let request = async {
         // A stale read also works without a quorum, when `status` is needed most.

@@ -11,7 +11,7 @@ use quartermaster_client::{Client, Request, Secret};
 use super::list::{self, Names};
 use super::print::{Field, Kind, Output, format_cell, grid, lines};
 use super::search::Search;
-use super::{Context, Failure, Response, labels, prompt};
+use super::{Context, Failure, Response, labels, oidc, prompt};
 use crate::warnings;
 
 const EXAMPLES: &str = "\
@@ -22,6 +22,8 @@ Examples:
   quartermaster user create idx7 --role reporter --slave web-1 --new-password-file idx7.password
   quartermaster user create watcher --role reporter --source splunk-eu --no-password
   quartermaster user create batch --role seat_holder --no-password
+  quartermaster user trust batch --provider ci --claim project_id=42
+  quartermaster user untrust batch --provider ci --claim project_id=42
   quartermaster user password jane
   quartermaster user unlock jane
   quartermaster user edit jane --disable
@@ -98,6 +100,10 @@ pub(super) enum UserCommand {
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
+    /// Let the jobs whose OpenID Connect ID tokens have certain claims sign in as a user
+    Trust(oidc::Trust),
+    /// Remove a trust rule, or all rules of a provider if no claim is given, and end the logins that it admitted
+    Untrust(oidc::Trust),
     /// Unlock a user who was locked out by failed logins, and reset their daily limits
     Unlock {
         /// User name
@@ -185,6 +191,8 @@ impl UserCommand {
                 out.say(&format!("changed the password of {name}"));
                 Ok(())
             }
+            UserCommand::Trust(rule) => rule.run(context, &client, true).await,
+            UserCommand::Untrust(rule) => rule.run(context, &client, false).await,
             UserCommand::Unlock { name } => {
                 client.send(Request::unlock_user(&name)).await?;
                 out.say(&format!("unlocked user {name}"));
@@ -214,7 +222,10 @@ fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
     if out.is_csv() {
         return out.one(&user.json, &COLUMNS);
     }
-    out.either(&user.json, || lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>())
+    let person = Vec::from_iter(user.person.iter().map(|person| format!("{} as {}", person.provider, person.subject)));
+    let sign_in = oidc::lines("signs in through", &person) + &oidc::lines("trusts", &user.trust);
+    let lock_outs: String = user.lock_outs.iter().map(lock_out).collect();
+    out.either(&user.json, || lines(&user.json, &COLUMNS) + &sign_in + &lock_outs)
 }
 
 fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {

@@ -3,11 +3,11 @@
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
-use quartermaster_client::types::{NewUserGroup, UserGroupChanges};
+use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
 
 use super::list::{self, Names};
-use super::print::{Field, Kind};
-use super::{Context, Failure};
+use super::print::{Field, Kind, lines};
+use super::{Context, Failure, Response, oidc};
 use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
@@ -16,6 +16,8 @@ Examples:
   quartermaster user-group show reviewers
   quartermaster user-group put reviewers --role viewer --member ann,bob
   quartermaster user-group edit reviewers --add cid --remove ann
+  quartermaster user-group link reviewers --provider corp --group license-reviewers
+  quartermaster user-group unlink reviewers --provider corp --group license-reviewers
   quartermaster user-group delete reviewers";
 
 #[derive(Debug, Subcommand)]
@@ -52,6 +54,10 @@ pub(super) enum UserGroupCommand {
         #[arg(long, value_name = "USER", value_parser = list::names)]
         remove: Vec<Names>,
     },
+    /// Let the people in a group of an OpenID Connect provider sign in as members
+    Link(oidc::Link),
+    /// Remove a link; the provider's people leave the group, and rejoin at their next sign-in if another link admits them
+    Unlink(oidc::Link),
     /// Delete a user group, but not its members
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
@@ -84,8 +90,15 @@ impl UserGroupCommand {
                 .if_empty("no user groups found")
                 .list(&client.send(Request::get(["user-groups"]).query("all", true)).await?.json()?, &COLUMNS),
             UserGroupCommand::Show { name } => {
-                out.one(&client.send(Request::get(["user-groups", &name])).await?.json()?, &FIELDS)
+                let group = Response::<UserGroup>::to(Request::get(["user-groups", &name]), &client).await?;
+                if out.is_table() {
+                    out.text(&(lines(&group.json, &FIELDS) + &oidc::lines("linked to", &group.links)))
+                } else {
+                    out.one(&group.json, &FIELDS)
+                }
             }
+            UserGroupCommand::Link(link) => link.run(context, &client, true).await,
+            UserGroupCommand::Unlink(link) => link.run(context, &client, false).await,
             UserGroupCommand::Put { name, roles, members } => {
                 let group = NewUserGroup { roles: list::all(roles), members: list::all(members) };
                 let request = Request::put_user_group(&name, &group);

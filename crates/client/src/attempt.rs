@@ -99,7 +99,8 @@ pub fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> O
 }
 
 /// Describes a failed connection or transfer by its root cause, without the URL and the wrapping errors.
-pub(crate) fn cause(error: &reqwest::Error) -> String {
+#[must_use]
+pub fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return if error.is_connect() { "timed out while connecting" } else { "timed out waiting for a response" }
             .to_owned();

@@ -71,6 +71,7 @@ mod attempt;
 mod cluster;
 mod download;
 mod error;
+mod id_token;
 mod journal;
 mod names;
 mod pace;
@@ -93,13 +94,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use attempt::find_cause;
 pub use attempt::{Attempt, AttemptKind};
+#[doc(hidden)]
+pub use attempt::{cause as describe_failure, find_cause};
 #[doc(hidden)]
 pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
 pub use download::Download;
 pub use error::{ApiError, ClientError};
+pub use id_token::IdToken;
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
 pub use names::CachingResolver;
@@ -114,6 +116,8 @@ use reqwest::header::HeaderValue;
 pub use seat::{Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
+#[doc(hidden)]
+pub use tls::http_client;
 #[doc(hidden)]
 pub use usage::Delivery;
 pub use usage::{Acknowledged, Report, ReportResult, Row};
@@ -228,6 +232,8 @@ struct Inner {
     /// Index of the node that responded last.
     preferred: Arc<AtomicUsize>,
     credential: Credential,
+    /// Takes the place of `credential`.
+    id_token: Option<IdToken>,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
     timeout: Duration,
@@ -268,12 +274,8 @@ impl Client {
         if !(1..=MAX_NODES).contains(&nodes.len()) {
             return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, found {}", nodes.len())));
         }
-        if config.credential != Credential::None
-            && let Some(open) = nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node))
-        {
-            return Err(ClientError::Config(format!(
-                "cannot send credentials over plain HTTP to another machine: {open}"
-            )));
+        if config.credential != Credential::None {
+            check_encrypted(&nodes)?;
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
@@ -283,6 +285,7 @@ impl Client {
             nodes,
             preferred: Arc::default(),
             credential: config.credential,
+            id_token: None,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
             unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_TIMEOUT),
@@ -365,7 +368,7 @@ impl Client {
     }
 
     fn with_credential(&self, credential: Credential) -> Client {
-        self.with_inner(Inner { credential, ..Inner::clone(&self.inner) })
+        self.with_inner(Inner { credential, id_token: None, ..Inner::clone(&self.inner) })
     }
 
     /// The same client, with a timeout of at most this.
@@ -431,6 +434,12 @@ pub fn host_of(node: &str) -> Result<String, ClientError> {
 /// Fails if `node` is not a valid address.
 pub fn port_of(node: &str) -> Result<u16, ClientError> {
     Ok(address(node)?.port_or_known_default().unwrap_or_default())
+}
+
+fn check_encrypted(nodes: &[Url]) -> Result<(), ClientError> {
+    nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node)).map_or(Ok(()), |open| {
+        Err(ClientError::Config(format!("cannot send credentials over plain HTTP to another machine: {open}")))
+    })
 }
 
 fn is_loopback(node: &Url) -> bool {

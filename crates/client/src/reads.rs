@@ -3,7 +3,8 @@
 use serde::de::DeserializeOwned;
 
 use super::types::{
-    Cluster, Forecast, Identity, JournalRecord, License, Message, Page, Pool, Seat, SeatType, Settings, Slave, Stack,
+    Cluster, Forecast, IdTokenRequest, Identity, JournalRecord, License, Message, OidcStatus, Page, Pool, Seat,
+    SeatType, Settings, Slave, Stack,
 };
 use super::{Client, ClientError, Request};
 
@@ -25,6 +26,15 @@ impl Client {
     /// See [`ClientError`].
     pub async fn whoami(&self) -> Result<Identity, ClientError> {
         self.send(Request::get(["whoami"])).await?.read()
+    }
+
+    /// Has a node read the keys of its OpenID Connect providers, or check an ID token without signing in.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn check_oidc(&self, token: Option<&IdTokenRequest>) -> Result<OidcStatus, ClientError> {
+        let request = Request::post(["oidc", "check"]).read_only();
+        self.send(token.into_iter().fold(request, Request::json)).await?.read()
     }
 
     /// Returns the cluster's settings.

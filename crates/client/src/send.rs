@@ -82,10 +82,16 @@ impl Client {
 
     /// Like [`Client::send`], but also returns details about the attempts.
     pub(crate) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
-        let mut request = self.dated(request)?;
-        if !request.is_read() && request.key.is_none() {
-            request.key = Some(uuid::Uuid::new_v4().to_string());
+        match &self.inner.id_token {
+            Some(id_token) => Box::pin(id_token.deliver(self, request)).await,
+            None => self.deliver_as_is(request).await,
         }
+    }
+
+    /// Like [`Client::deliver`], but never signs in.
+    pub(crate) async fn deliver_as_is(&self, request: Request) -> Result<Delivered, ClientError> {
+        let mut request = self.dated(request)?;
+        request.ensure_key();
         if self.dry_run {
             request = request.preview();
         }

@@ -7,7 +7,10 @@ use quartermaster_types::text;
 use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy};
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
-pub(crate) fn http_client(
+///
+/// # Errors
+/// Fails if the certificates or the proxy are invalid.
+pub fn http_client(
     ca_pem: Option<&[u8]>,
     needs_tls: bool,
     proxy: Option<&Proxy>,

@@ -10,6 +10,7 @@ mod export;
 mod forms;
 mod list;
 mod manual;
+mod oidc;
 mod screens;
 mod session;
 mod url;
@@ -78,6 +79,12 @@ impl Console {
             (_, []) => Ok(Url::page("").redirect()),
             ("GET" | "HEAD", [_, folder, name]) if folder == "assets" => assets::serve(name),
             ("GET" | "HEAD", [_, folder, page @ ..]) if folder == "manual" => self.manual.serve(&page.join("/")),
+            ("GET", [_, folder, step]) if folder == "oidc" && step == "start" => {
+                oidc::start(&self.cx, &request.head).await
+            }
+            ("GET", [_, folder, step]) if folder == "oidc" && step == "callback" => {
+                Ok(Box::pin(oidc::callback(&self.cx, &request.head)).await)
+            }
             ("GET" | "HEAD", _) => self.admit(&request.head, None).await,
             ("POST", _) => self.post(&mut request).await,
             _ => {
@@ -107,7 +114,7 @@ impl Console {
         if let Some(values) = posted.as_ref().filter(|values| session::is_sign_in(values)) {
             let cookie = match self.sessions.sign_in(&mut api, values).await {
                 Ok(cookie) => cookie,
-                Err(problem) => return Ok(session::refused_page(head, values, carried, problem)),
+                Err(problem) => return Ok(session::refused_page(&self.cx, head, values, carried, problem)),
             };
             let response = if carried.is_empty() {
                 Url::of(head).redirect()
@@ -121,9 +128,11 @@ impl Console {
         match Visit::begin(api).await {
             Ok(mut visit) => Ok(route(&mut visit, posted).await.unwrap_or_else(|problem| visit.show(Err(problem)))),
             Err(problem) if problem.status == StatusCode::UNAUTHORIZED => {
-                Ok(session::sign_in_page(head, carried, None))
+                Ok(session::sign_in_page(&self.cx, head, carried, None))
             }
-            Err(problem) if problem.status.is_client_error() => Ok(session::sign_in_page(head, carried, Some(problem))),
+            Err(problem) if problem.status.is_client_error() => {
+                Ok(session::sign_in_page(&self.cx, head, carried, Some(problem)))
+            }
             Err(problem) => Err(problem),
         }
     }

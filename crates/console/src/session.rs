@@ -8,6 +8,7 @@ use std::time::Duration;
 use hyper::header::{COOKIE, HOST, ORIGIN};
 use hyper::http::uri::Authority;
 use hyper::{Method, StatusCode};
+use quartermaster_api::api::Context;
 use quartermaster_api::api::login::check_password;
 use quartermaster_api::api::request::Head;
 use quartermaster_api::api::response::Response;
@@ -21,13 +22,12 @@ use tokio::time::Instant;
 
 use super::api::{self, Api, Call, Problem, Result};
 use super::forms::Values;
+use super::oidc;
 use super::url::Url;
-use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
+use super::view::{Block, Control, Form, Input, Notice, Page, Section, Tone, bare_page};
 
-/// The session cookie. Browsers accept the `__Host-` prefix only over HTTPS and only from this exact host.
-const SECURE_COOKIE: &str = "__Host-qm";
-/// The session cookie over plain HTTP, which nodes serve on loopback only.
-const PLAIN_COOKIE: &str = "qm";
+/// The session cookie.
+pub(super) const SESSION: Cookie = Cookie("qm");
 /// The lifetime of a read-only session that only this node knows about.
 const LOCAL_TIME: Duration = Duration::from_secs(600);
 /// Maximum number of such sessions. A further one evicts the oldest.
@@ -52,7 +52,7 @@ struct LocalSession {
 impl Sessions {
     /// Returns the credentials for a request's cookie.
     pub(super) fn credential(&self, head: &Head) -> Option<Credentials> {
-        let token = cookie(head)?;
+        let token = SESSION.get(head)?;
         let hash = sha256(&[token.as_bytes()]);
         let local = self.local().iter().find(|session| session.hash == hash).map(|session| session.credential.clone());
         local.or_else(|| Some(Credentials::Token(token.to_owned())))
@@ -82,7 +82,7 @@ impl Sessions {
                 Ok(response) => {
                     let login: LoginAnswer = api::body(&response)?;
                     api.credential = Some(Credentials::Token(login.token.clone()));
-                    return Ok(set_cookie(&api.head, &login.token));
+                    return Ok(SESSION.set(is_plain(&api.head), &login.token));
                 }
                 Err(problem) if api.has_majority() => return Err(problem),
                 Err(_majority_lost) => {}
@@ -102,12 +102,12 @@ impl Sessions {
         sessions.truncate(MAX_LOCAL_SESSIONS - 1);
         sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });
         api.credential = Some(credential);
-        Ok(set_cookie(head, &token))
+        Ok(SESSION.set(is_plain(head), &token))
     }
 
     /// Ends the session. The cookie is cleared even if the cluster cannot revoke the token.
     pub(super) async fn sign_out(&self, api: &Api) -> Response {
-        let hash = cookie(&api.head).map(|token| sha256(&[token.as_bytes()]));
+        let hash = SESSION.get(&api.head).map(|token| sha256(&[token.as_bytes()]));
         self.local().retain(|session| Some(session.hash) != hash);
         let logout = Call::new(Method::POST, Url::api("logout"), "");
         let is_left = matches!(api.credential, Some(Credentials::Token(_)))
@@ -119,7 +119,7 @@ impl Sessions {
         } else {
             Url::page("").redirect()
         };
-        response.with("set-cookie", &format!("{}; Max-Age=0", set_cookie(&api.head, "")))
+        response.with("set-cookie", &SESSION.clear(is_plain(&api.head)))
     }
 }
 
@@ -146,17 +146,17 @@ pub(super) fn is_sign_in(values: &Values) -> bool {
 }
 
 /// Renders the sign-in form, carrying over the input of an interrupted form.
-pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem>) -> Response {
-    form_page(head, carried, problem, None)
+pub(super) fn sign_in_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem>) -> Response {
+    form_page(cx, head, carried, problem, None)
 }
 
 /// Renders the sign-in form after a failure. For a one-time password, it also asks for a new one.
-pub(super) fn refused_page(head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
+pub(super) fn refused_page(cx: &Context, head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
     let newcomer = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
-    form_page(head, carried, Some(problem), newcomer)
+    form_page(cx, head, carried, Some(problem), newcomer)
 }
 
-fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: Option<&str>) -> Response {
+fn form_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem>, newcomer: Option<&str>) -> Response {
     let mut page = Page::new("", "Sign in");
     page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
     page.notices.extend(problem.map(|problem| match problem.status {
@@ -180,7 +180,9 @@ fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: O
         inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
     }
     let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
-    bare_page(&page.section(Section::new("").block(form))).with("www-authenticate", "Cookie realm=\"quartermaster\"")
+    let providers = Some(oidc::links(cx, head)).filter(|links| !links.is_empty()).map(Block::Links);
+    bare_page(&page.section(Section::new("").blocks(providers).block(form)))
+        .with("www-authenticate", "Cookie realm=\"quartermaster\"")
 }
 
 /// Rejects a form that another site submitted. Browsers indicate this in `Sec-Fetch-Site`, older ones only in `Origin`.
@@ -202,21 +204,35 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
     if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
 }
 
-fn cookie(head: &Head) -> Option<&str> {
-    // Compare bytes, because other applications on this host may set cookies that are not ASCII.
-    let named = |name: &str| {
-        let mut all = head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-        all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
-    };
-    named(PLAIN_COOKIE).filter(|_| is_loopback(head)).or_else(|| named(SECURE_COOKIE))
-}
+/// The name of a cookie. Over HTTPS it gets the prefix `__Host-`, which browsers accept only from this exact host. Plain
+/// HTTP is served on loopback only.
+#[derive(Clone, Copy)]
+pub(super) struct Cookie(pub(super) &'static str);
 
-/// `SameSite=Strict` would send everybody who follows a link in an alert to the sign-in form.
-fn set_cookie(head: &Head, token: &str) -> String {
-    if is_plain(head) {
-        format!("{PLAIN_COOKIE}={token}; Path=/ui; HttpOnly; SameSite=Lax")
-    } else {
-        format!("{SECURE_COOKIE}={token}; Path=/; Secure; HttpOnly; SameSite=Lax")
+impl Cookie {
+    pub(super) fn get(self, head: &Head) -> Option<&str> {
+        // Compare bytes, because other applications on this host may set cookies that are not ASCII.
+        let named = |name: &str| {
+            let mut all =
+                head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+            all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+        };
+        named(self.0).filter(|_| is_loopback(head)).or_else(|| named(&format!("__Host-{}", self.0)))
+    }
+
+    /// Returns a `Set-Cookie` header. `SameSite=Strict` would send everybody who follows a link in an alert, or returns
+    /// from a provider, to the sign-in form.
+    pub(super) fn set(self, is_plain: bool, value: &str) -> String {
+        let Cookie(name) = self;
+        if is_plain {
+            format!("{name}={value}; Path=/ui; HttpOnly; SameSite=Lax")
+        } else {
+            format!("__Host-{name}={value}; Path=/; Secure; HttpOnly; SameSite=Lax")
+        }
+    }
+
+    pub(super) fn clear(self, is_plain: bool) -> String {
+        format!("{}; Max-Age=0", self.set(is_plain, ""))
     }
 }
 

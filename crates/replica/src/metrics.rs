@@ -117,6 +117,8 @@ names! {
     RATE_LIMITED = "quartermaster_rate_limited_total";
     TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
     TOKEN_EXPIRY = "quartermaster_token_expiry_timestamp_seconds";
+    OIDC_SETTINGS = "quartermaster_oidc_settings_info";
+    OIDC_PROVIDER_UP = "quartermaster_oidc_provider_up";
     BUILD_INFO = "quartermaster_build_info";
     NODE_INFO = "quartermaster_node_info";
     LICENSE_INFO = "quartermaster_license_info";
@@ -419,6 +421,8 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
     scraped(TOKEN_EXPIRY, "Expiry time of an in-use, long-lived API token that expires within 30 days.", &["token"]),
+    scraped(OIDC_SETTINGS, "Always 1; the label is a hash of this node's OpenID Connect settings.", &["hash"]),
+    scraped(OIDC_PROVIDER_UP, "1 if this node can read the keys of an OpenID Connect provider.", &["provider"]),
     recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
 ];
 

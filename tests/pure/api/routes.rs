@@ -22,8 +22,9 @@ fn routes() -> impl Iterator<Item = (DialectId, &'static Route, String)> {
 }
 
 /// The only routes that need no credentials: logins, and what Nuix clients ask before they log in.
-const PUBLIC: [&str; 8] = [
+const PUBLIC: [&str; 9] = [
     "/api/v1/login",
+    "/api/v1/login/oidc",
     "/bim/apikey/authenticate",
     "/bim/iam/{iamid}/user/authenticate",
     "/services/auth/login",

@@ -101,6 +101,9 @@ pub struct AgentSettings {
     /// File with a token.
     #[arg(skip)]
     pub token_file: Option<PathBuf>,
+    /// File with an OpenID Connect ID token.
+    #[arg(skip)]
+    pub id_token_file: Option<PathBuf>,
     /// The files to measure.
     #[arg(skip)]
     pub watch: Vec<WatchSettings>,
@@ -243,6 +246,7 @@ impl AgentSettings {
             user: self.user.or(under.user),
             password_file: self.password_file.or(under.password_file),
             token_file: self.token_file.or(under.token_file),
+            id_token_file: self.id_token_file.or(under.id_token_file),
             watch: self.watch.into_iter().chain(under.watch).collect(),
             counter: self.counter.into_iter().chain(under.counter).collect(),
             gate: self.gate.or(under.gate),

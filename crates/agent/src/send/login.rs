@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quartermaster_client::ClientError;
+use quartermaster_types::api::ID_TOKEN_REJECTED;
 use serde::{Deserialize, Serialize};
 
 use crate::files::watched;
@@ -146,10 +147,13 @@ impl Login {
     }
 }
 
-/// Returns true if the cluster did not accept the credential, or locked the user out.
+/// Returns true if the cluster did not accept the credential, or locked the user out. A rejected ID token does not
+/// count: it causes no lockout, and may be accepted as soon as an administrator adds a trust rule.
 pub(crate) fn is_refused(error: &ClientError) -> bool {
     match error {
-        ClientError::Refused { status, error, .. } => *status == 401 || error.code == "locked_out",
+        ClientError::Refused { status, error, .. } => {
+            (*status == 401 && error.code != ID_TOKEN_REJECTED) || error.code == "locked_out"
+        }
         ClientError::Config(_)
         | ClientError::NoNode { .. }
         | ClientError::NotServed { .. }

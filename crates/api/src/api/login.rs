@@ -81,7 +81,7 @@ pub async fn make_token(
     Ok((token, made))
 }
 
-fn made_token(reply: &Reply) -> Option<Token> {
+pub(super) fn made_token(reply: &Reply) -> Option<Token> {
     let Outcome::Done(events) = &reply.outcome else { return None };
     events.iter().find_map(|event| if let Event::TokenPut { token } = event { Some(token.clone()) } else { None })
 }

@@ -15,6 +15,7 @@ pub mod login;
 pub mod native;
 pub mod nuix;
 pub mod offload;
+pub mod oidc_login;
 mod pipeline;
 pub mod redis;
 pub mod refusal_messages;
@@ -48,6 +49,7 @@ use response::Response;
 use router::{Handler, PathParams, Route, Router, Template};
 pub use submit::{MAX_IDEMPOTENCY_KEY_BYTES, Preview, idempotency_key, submit};
 
+use crate::auth::oidc::Providers;
 use crate::auth::{Access, AuthError, Caller, Credentials};
 
 /// Size and time limits for requests. A node always uses the defaults; they are not configurable.
@@ -86,6 +88,8 @@ pub struct Context {
     pub replica: Replica,
     /// Authenticates callers.
     pub access: Access,
+    /// The OpenID Connect providers that jobs and people can sign in through.
+    pub oidc: Providers,
     pub limits: Limits,
     pub request_metrics: RequestMetrics,
     /// The only folder from which licenses can be installed by file name; `None` disables this.
@@ -99,12 +103,13 @@ pub struct Context {
 }
 
 impl Context {
-    /// Creates a context without a license folder, an offload runtime or a signer.
+    /// Creates a context without providers, a license folder, an offload runtime or a signer.
     #[must_use]
     pub fn new(replica: Replica, limits: Limits) -> Context {
         let access = Access::new(replica.clone());
         Context {
             access,
+            oidc: Providers::default(),
             replica,
             limits,
             request_metrics: RequestMetrics::default(),

@@ -34,14 +34,19 @@ struct Lines {
 impl FailureLog {
     /// Logs a failed login unless the limit has been reached. The number of suppressed lines is logged later.
     pub(super) fn record(&self, user: &str, address: IpAddr) {
+        if self.admits() {
+            let user: String = user.chars().take(MAX_USER_CHARS).collect();
+            tracing::warn!(user, %address, "login failed: unknown user, wrong password or disabled account");
+        }
+    }
+
+    /// Counts a failure, and returns true if it may be logged.
+    pub(super) fn admits(&self) -> bool {
         let Lines { own, left_out } = self.count(Instant::now());
         if left_out > 0 {
             tracing::warn!(left_out, "some failed logins were not logged");
         }
-        if own {
-            let user: String = user.chars().take(MAX_USER_CHARS).collect();
-            tracing::warn!(user, %address, "login failed: unknown user, wrong password or disabled account");
-        }
+        own
     }
 
     fn count(&self, now: Instant) -> Lines {

@@ -4,6 +4,7 @@
 
 mod failure_log;
 pub mod login_failures;
+pub mod oidc;
 pub mod password;
 mod password_cache;
 pub mod token;
@@ -28,6 +29,7 @@ use quartermaster_core::domain::origin::client_address;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Replica, Unavailable};
+use quartermaster_types::text::escape_controls;
 use tokio::time::Instant;
 
 /// Timeout for replicating a lockout. Until it is replicated, only this node enforces it.
@@ -180,6 +182,13 @@ impl Access {
         self.uses.record(&self.replica, deadline).await
     }
 
+    /// Logs a failed sign-in with OpenID Connect, within the same limit as failed logins.
+    pub fn log_failed_sign_in(&self, reason: &str, peer: IpAddr) {
+        if self.failure_log.admits() {
+            tracing::warn!(address = %peer.to_canonical(), "OpenID Connect sign-in failed: {}", escape_controls(reason));
+        }
+    }
+
     /// Hashes a new password, in the same queue as all password checks.
     ///
     /// # Errors
@@ -241,7 +250,7 @@ impl Access {
         if password.len() > password::MAX_PASSWORD_BYTES {
             return Ok(false);
         }
-        let hash = account.map(|account| account.password.clone());
+        let hash = account.map(|account| account.password.clone()).filter(|hash| !hash.is_empty());
         let Some(key) = self.password_cache.cache_key(user, hash.as_deref().unwrap_or_default(), password) else {
             return self.check(user, password, hash, origin).await;
         };

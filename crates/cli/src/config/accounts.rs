@@ -28,7 +28,9 @@ impl Goal<'_> {
     }
 
     pub(super) fn keeps_user(self, name: &str) -> bool {
-        name == self.found.caller || self.keeps(Kind::Users, (&self.wanted.users, &self.found.config.users), name)
+        name == self.found.caller
+            || self.found.people.contains_key(name)
+            || self.keeps(Kind::Users, (&self.wanted.users, &self.found.config.users), name)
     }
 
     pub(super) fn keeps_group(self, name: &str) -> bool {
@@ -64,6 +66,8 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
     }
     for (name, user) in all(&wanted.users) {
         let before = get(&found.users, name);
+        // Trust rules have a step of their own.
+        let user = &User { trust: None, ..user.clone() };
         let created = User { disabled: Some(false), ..user.clone() };
         steps.extend(before.is_none().then(|| create_user(name, user, passwords.get(name))).flatten());
         let before = before.cloned().unwrap_or(created);
@@ -71,8 +75,9 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
         steps.extend(edit_user(name, &User { slave, ..before }, user));
     }
     for (name, group) in all(&wanted.user_groups) {
-        steps.extend(group_steps(goal, name, group));
+        steps.extend(group_steps(goal, name, &UserGroup { links: None, ..group.clone() }));
     }
+    super::oidc::add_steps(goal, &mut steps)?;
     let mut delete = |kind, name: &str, request: fn(&str) -> Request, command| {
         let step = Step::new(Action::Delete, kind, name, request(name));
         steps.push(AccountStep { step, command, effect: Effect::Deletes });
@@ -165,7 +170,7 @@ fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountSte
     let mut stages: Vec<UserGroup> = Vec::new();
     for chunk in moves.into_iter().flat_map(|users| users.chunks(MAX_MEMBER_CHANGES)) {
         members = &members ^ &chunk.iter().copied().cloned().collect();
-        stages.push(UserGroup { roles: None, members: Some(members.clone()) });
+        stages.push(UserGroup { roles: None, members: Some(members.clone()), links: None });
     }
     stages.pop();
     stages.push(wanted.clone());
@@ -185,7 +190,7 @@ fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountSte
         });
         let command = UserCommand::PutUserGroup { name: name.into(), roles: names(&roles), members: names(&members) };
         steps.extend(step.map(|step| AccountStep { step, command, effect }));
-        before = Some(UserGroup { roles: Some(roles), members: Some(members) });
+        before = Some(UserGroup { roles: Some(roles), members: Some(members), links: None });
     }
     steps
 }

@@ -14,8 +14,8 @@ use super::file::{self, Config, Fault, fault};
 use super::inputs::{self, NewLicense};
 use super::order::{self, Ordered};
 use super::plan::{self, Goal};
-use super::settings;
 use super::step::{Action, Kind, Step};
+use super::{oidc, settings};
 use crate::labels::Slaves;
 use crate::print::{self, Field};
 use crate::{Context, Exit, Failure, files, prompt, toml_file, warnings};
@@ -79,6 +79,7 @@ impl Apply {
         self.check_prune(&wanted)?;
         let client = context.client.connect()?;
         warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
+        crate::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
         let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
             NoPlan::File(fault) => located(fault).hint("nothing was changed"),
             NoPlan::Cluster(failure) => failure,
@@ -142,6 +143,7 @@ impl Apply {
         let now = found.now;
         let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
         inputs::resolve_slaves(&mut wanted, &found, Slaves::read(client, &names).await?)?;
+        oidc::keep_people(&mut wanted, &found);
         let mut first = settings::steps(&wanted.settings, &found)?;
         let (trusting, keys) = inputs::keys(&wanted, &found, dir)?;
         first.extend(trusting);

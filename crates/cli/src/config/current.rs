@@ -1,6 +1,6 @@
 //! Reads the cluster's current configuration into the types of the configuration file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_client::{Client, Request, types};
 use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
@@ -38,6 +38,8 @@ pub(super) struct Current {
     pub(super) used_pools: Names,
     /// By pool or user, the slave names that end in `*` but were entered before the cluster supported patterns.
     pub(super) literals: BTreeMap<(Kind, String), Names>,
+    /// The accounts that belong to people at a provider.
+    pub(super) people: BTreeMap<String, types::OidcIdentity>,
     pub(super) keys: Vec<types::Key>,
     pub(super) licenses: Vec<types::License>,
     pub(super) builtin_roles: BTreeMap<String, Names>,
@@ -122,12 +124,18 @@ impl Current {
                 roles.insert(role.name, Role { rights: Names::from_iter(role.rights) });
             }
         }
+        // Older versions reject a file that mentions trust rules or links.
+        let has_oidc = self.rules.has_oidc();
         // Members are read with the users, after the groups' versions, so a change in between makes a version stale.
         for group in client.list::<types::UserGroup>("user-groups").await? {
             self.note(Kind::UserGroups, &group.name, group.etag);
             groups.insert(
                 group.name,
-                UserGroup { roles: Some(Names::from_iter(group.roles)), members: Some(Names::new()) },
+                UserGroup {
+                    roles: Some(Names::from_iter(group.roles)),
+                    members: Some(Names::new()),
+                    links: has_oidc.then(|| BTreeSet::from_iter(group.links)),
+                },
             );
         }
         for user in client.list::<types::User>("users").await? {
@@ -141,7 +149,9 @@ impl Current {
             }
             let (roles, slave) = (Some(Names::from_iter(user.roles)), Some(user.slave.unwrap_or_default()));
             let (disabled, source) = (Some(user.disabled), Some(user.source.unwrap_or_default()));
-            users.insert(user.name, User { roles, disabled, slave, source, password_file: None });
+            let trust = has_oidc.then(|| BTreeSet::from_iter(user.trust));
+            self.people.extend(user.person.map(|person| (user.name.clone(), person)));
+            users.insert(user.name, User { roles, disabled, slave, source, trust, password_file: None });
         }
         (self.config.roles, self.config.user_groups, self.config.users) = (Some(roles), Some(groups), Some(users));
         Ok(())

@@ -1,9 +1,10 @@
 //! Defines the configuration file format and maps errors to line numbers. Settings that the file omits are left
 //! unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use quartermaster_types::api::{GroupLink, TrustRule};
 use quartermaster_types::text::without_values;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
@@ -52,6 +53,8 @@ pub(super) struct User {
     pub(super) slave: Option<String>,
     /// The source that the user is bound to; empty for none.
     pub(super) source: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) trust: Option<BTreeSet<TrustRule>>,
     /// Only read when the user is created.
     #[serde(skip_serializing)]
     pub(super) password_file: Option<PathBuf>,
@@ -62,6 +65,8 @@ pub(super) struct User {
 pub(super) struct UserGroup {
     pub(super) roles: Option<Names>,
     pub(super) members: Option<Names>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) links: Option<BTreeSet<GroupLink>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ mod apply;
 mod current;
 mod file;
 mod inputs;
+mod oidc;
 mod order;
 mod plan;
 mod pools;
@@ -55,14 +56,15 @@ impl ConfigCommand {
 
 async fn export(context: &Context) -> Result<(), Failure> {
     let found = current::Current::read(&context.client.connect()?, true).await?;
-    let text = toml::to_string_pretty(&found.config).map_err(|error| Failure::failed(error.to_string()))?;
+    let config = oidc::without_people(&found);
+    let text = toml::to_string_pretty(&config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =
         "# Licenses are secrets and are not exported. List their files instead: licenses = [\"2027.lic\"]\n".to_owned();
     for license in &found.licenses {
         head += &format!("#   {} {}\n", license.id, plain(&license.label));
     }
     if context.out.is_json() {
-        return context.out.either(&serde_json::json!(found.config), String::new);
+        return context.out.either(&serde_json::json!(config), String::new);
     }
     context.out.document(&format!("{head}\n{text}"))
 }

@@ -180,6 +180,11 @@ impl Trial<'_> {
         if !has_right(&self.state, &self.found.caller, Right::ManageUsers) {
             return Err(Refusal::NotAllowed { needs: Right::ManageUsers });
         }
+        if self.found.is_restricted
+            && matches!(command, UserCommand::Oidc(command) if command.grants_access(&self.state))
+        {
+            return Err(Refusal::RestrictedToken);
+        }
         let intent = Intent {
             id: IntentId { node: 0, run: 0, number: 0 },
             actor: Actor { user: self.found.caller.as_str().into(), credential: Credential::Password { version: 1 } },
@@ -252,6 +257,7 @@ fn accounts_state(found: &Current) -> State {
         let joined = group.members.iter().flatten().map(|member| member.as_str().into()).collect();
         evolve(&mut state, &Event::UserGroupMembers { name, joined, left: Vec::new() });
     }
+    super::oidc::events(found).for_each(|event| evolve(&mut state, &event.into()));
     state
 }
 

@@ -102,9 +102,10 @@ impl Change {
         let Change { field, before, after } = self;
         let text = |value| cell(Some(value), print::Kind::Plain);
         if let (Value::Array(_) | Value::Null, Value::Array(_)) = (before, after) {
-            let [old, new]: [BTreeSet<&str>; 2] =
-                [before, after].map(|list| list.as_array().into_iter().flatten().filter_map(Value::as_str).collect());
-            let signed = |sign, names: Vec<&&str>| {
+            let item = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+            let [old, new]: [BTreeSet<String>; 2] =
+                [before, after].map(|list| list.as_array().into_iter().flatten().map(item).collect());
+            let signed = |sign, names: Vec<&String>| {
                 let more =
                     (names.len() > MAX_NAMES_SHOWN).then(|| format!("{sign}{} more", names.len() - MAX_NAMES_SHOWN));
                 names

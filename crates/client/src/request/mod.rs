@@ -181,6 +181,13 @@ impl Request {
         self
     }
 
+    /// Gives a write a random idempotency key, unless it has one.
+    pub(crate) fn ensure_key(&mut self) {
+        if !self.is_read && self.key.is_none() {
+            self.key = Some(uuid::Uuid::new_v4().to_string());
+        }
+    }
+
     /// Returns true if the request is a read.
     pub(crate) fn is_read(&self) -> bool {
         self.is_read

@@ -8,11 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::types::{
-    BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GrantRequest, Group, Key, License, LoginAnswer,
-    LoginRequest, MemberAddresses, MovedSlaves, NewChoice, NewKey, NewLeader, NewPassword, NewPool, NewReservation,
-    NewTicket, NewToken, NewUser, NewUserGroup, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat,
-    SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, User,
-    UserChanges, UserGroup, UserGroupChanges,
+    BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GrantRequest, Group, GroupLinks,
+    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedSlaves, NewChoice, NewKey,
+    NewLeader, NewPassword, NewPool, NewReservation, NewTicket, NewToken, NewUser, NewUserGroup, Pool, PoolChanges,
+    ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
+    SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup,
+    UserGroupChanges,
 };
 use crate::{Client, ClientError, Request};
 
@@ -52,6 +53,11 @@ writes! {
         Request::post(["login"]).json(login)
     }
 
+    /// Exchanges a job's ID token for a token. [`Client::with_id_token`] does this automatically.
+    fn login_with_id_token(login: &IdTokenRequest) -> LoginAnswer {
+        Request::post(["login", "oidc"]).json(login)
+    }
+
     /// Revokes the token that this client authenticates with.
     fn logout() {
         Request::post(["logout"])
@@ -80,6 +86,16 @@ writes! {
     /// Lifts a user's lockouts and resets the count of failed logins.
     fn unlock_user(name: &str) -> User {
         Request::post(["users", name, "unlock"])
+    }
+
+    /// Replaces the rules by which jobs sign in as a user.
+    fn set_trust(user: &str, rules: &TrustRules) -> User {
+        Request::put(["users", user, "trust"]).json(rules)
+    }
+
+    /// Replaces the groups of providers whose people join a user group.
+    fn set_links(group: &str, links: &GroupLinks) -> UserGroup {
+        Request::put(["user-groups", group, "links"]).json(links)
     }
 
     /// Creates or replaces a user group.

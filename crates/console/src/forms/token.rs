@@ -27,7 +27,8 @@ pub(super) fn body(visit: &Visit, values: &Values, fields: &[u8]) -> Bytes {
 }
 
 pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
-    if !visit.rules.has_restricted_tokens() {
+    // A person who signs in through a provider has no password to confirm with.
+    if !visit.rules.has_restricted_tokens() || visit.identity.provider.is_some() {
         return Vec::new();
     }
     let choice = Input::new(UNRESTRICTED, "Unrestricted", Control::Checkbox).value(values.get(UNRESTRICTED));
@@ -39,6 +40,9 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
 }
 
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
+    if visit.identity.provider.is_some() {
+        return Some(Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days."));
+    }
     (!visit.rules.has_restricted_tokens()).then(|| {
         Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
             .more("Restricted tokens are available once every node is upgraded and the upgrade is finalized.")

@@ -84,6 +84,7 @@ fn about(record: &JournalRecord) -> &str {
 fn what(record: &JournalRecord) -> String {
     match record.events.first() {
         Some(Event::TokenPut { token }) if token.kind == TokenKind::Session => "Sign-in".to_owned(),
+        _ if record.command == "sign_in" => "Sign-in".to_owned(),
         _ => words(&record.command),
     }
 }

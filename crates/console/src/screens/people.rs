@@ -1,18 +1,18 @@
 //! The People screen and the page of a single user: users, groups, roles and tokens.
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_types::api::{Rights, Role, Slave, Token, TokenKind, User, UserGroup};
+use quartermaster_types::api::{OidcProvider, OidcStatus, Rights, Role, Slave, Token, TokenKind, User, UserGroup};
 
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Page, Section, Table, Tone, glossary, sentence, words};
+use crate::view::{Block, Cell, Page, Section, Table, Tone, glossary, joined, sentence, words};
 use crate::visit::Visit;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let page = Page::new("people", "People");
     let page = if visit.may(Right::ManageUsers) {
-        page.section(users(visit).await).section(groups(visit).await)
+        page.section(users(visit).await).section(groups(visit).await).section(providers(visit).await)
     } else {
         page.lead("Viewing other users and their groups requires the manage_users right.")
     };
@@ -27,7 +27,7 @@ async fn users(visit: &Visit) -> Section {
         let name = &user.name;
         let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
         vec![
-            visit.named("user", name),
+            visit.named("user", name).note(provider_note(user)),
             state(user),
             Cell::names(&user.roles),
             Cell::names(&user.groups),
@@ -44,13 +44,56 @@ async fn groups(visit: &Visit) -> Section {
     let row = |group: &UserGroup| {
         let actions = visit.actions(&["edit-user-group", "delete-user-group"], &group.name);
         vec![
-            Cell::text(&group.name),
+            Cell::text(&group.name).note(if group.links.is_empty() {
+                String::new()
+            } else {
+                format!("Linked to {}", joined(&group.links))
+            }),
             Cell::names(&group.roles),
             Cell::number(group.member_count as u64),
             Cell::links(actions),
         ]
     };
     list.section(visit, row).await.links(visit.actions(&["create-user-group"], ""))
+}
+
+/// Lists this node's OpenID Connect providers, if it has any.
+async fn providers(visit: &Visit) -> Option<Section> {
+    let status: OidcStatus = visit.api.get(Url::api("oidc")).await.ok().filter(|_| !visit.is_historical())?;
+    let row = |provider: &OidcProvider| {
+        let state = match &provider.problem {
+            Some(problem) => Cell::badge(Tone::Bad, "unavailable").note(sentence(problem)),
+            None => Cell::badge(Tone::Good, "available"),
+        };
+        vec![Cell::text(&provider.name), Cell::text(provider.kind.as_str()), Cell::text(&provider.issuer), state]
+    };
+    let table = Table::new(&["Provider", "For", "Issuer", "State"], status.providers.iter().map(row));
+    let problems = status.problems.iter().map(|problem| Block::text(sentence(problem)));
+    (!status.providers.is_empty() || !status.problems.is_empty())
+        .then(|| Section::new("OpenID Connect providers").block(Block::Table(table)).blocks(problems))
+}
+
+fn provider_note(user: &User) -> String {
+    match &user.person {
+        Some(person) => format!("Signs in through {}", person.provider),
+        None if user.trust.is_empty() => String::new(),
+        None => "Trusts ID tokens".to_owned(),
+    }
+}
+
+/// Shows who can sign in as a user with OpenID Connect.
+fn sign_in(user: &User) -> Option<Section> {
+    if let Some(person) = &user.person {
+        let facts = [("Provider", &person.provider), ("Issuer", &person.issuer), ("Subject", &person.subject)];
+        return Some(
+            Section::new("Identity").block(Block::facts(facts.map(|(label, text)| (label, Cell::text(text))))),
+        );
+    }
+    let rules = user.trust.iter().map(|rule| {
+        vec![Cell::text(&rule.provider), Cell::names(rule.claims.iter().map(|(name, value)| format!("{name}={value}")))]
+    });
+    let table = Block::Table(Table::new(&["Provider", "Required claims"], rules));
+    (!user.trust.is_empty()).then(|| Section::new("Trusted ID tokens").block(table))
 }
 
 async fn roles(visit: &Visit) -> Section {
@@ -123,12 +166,18 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
         Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
     });
+    let actions: &[&str] = if user.person.is_some() {
+        &["edit-user", "delete-user"]
+    } else {
+        &["edit-user", "set-password", "delete-user"]
+    };
     Ok(Page::new("people", name)
         .links(visit.history(name))
-        .links(visit.actions(&["edit-user", "set-password", "delete-user"], name))
+        .links(visit.actions(actions, name))
         .section(lock_outs)
         .section(Section::new("Account").half().block(Block::facts(facts)))
         .section(Section::new("Equivalent vendor permissions").half().block(products))
+        .section(sign_in(&user))
         .section(tokens(visit, name).await))
 }
 

@@ -98,7 +98,7 @@ impl Cluster {
     ) -> Option<oneshot::Sender<()>> {
         let phase = Arc::clone(&self.phase);
         let running = match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => start::start(options, listener, phase, &self.shared).await,
+            Ok(listener) => Box::pin(start::start(options, listener, phase, &self.shared)).await,
             Err(error) => Err(start::StartError::Other(format!("cannot listen for peers: {error}"))),
         };
         let running: Option<Running> = match running {

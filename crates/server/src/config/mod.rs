@@ -14,6 +14,7 @@ use std::time::Duration;
 
 pub use network::Network;
 pub use node_file::NodeFile;
+use quartermaster_api::auth::oidc::{self, ProviderSettings};
 pub use quartermaster_console::Manual;
 pub use quartermaster_types::LogFormat;
 use quartermaster_types::text;
@@ -145,6 +146,9 @@ pub struct Settings {
     /// Format of log lines [default: auto]
     #[arg(long, env = "QUARTERMASTER_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
+    /// The OpenID Connect providers. Only the file can set them.
+    #[arg(skip)]
+    pub oidc: Option<Vec<ProviderSettings>>,
 }
 
 /// A node's complete configuration, with defaults filled in.
@@ -198,6 +202,8 @@ pub struct NodeConfig {
     pub log: String,
     /// Format of log lines.
     pub log_format: LogFormat,
+    /// The OpenID Connect providers.
+    pub oidc: Vec<ProviderSettings>,
     /// The manual that the console serves. The binary provides it; it is not a setting.
     pub manual: Manual,
 }
@@ -233,7 +239,7 @@ impl Settings {
     #[must_use]
     pub fn names() -> Vec<String> {
         let command = <Settings as clap::Args>::augment_args(clap::Command::new("settings"));
-        command.get_arguments().map(|argument| argument.get_id().to_string()).collect()
+        command.get_arguments().map(|argument| argument.get_id().to_string()).chain(["oidc".to_owned()]).collect()
     }
 
     /// Merges two sources: these settings take precedence over those in `under`.
@@ -265,6 +271,7 @@ impl Settings {
             drain_timeout_ms: self.drain_timeout_ms.or(under.drain_timeout_ms),
             log: self.log.or(under.log),
             log_format: self.log_format.or(under.log_format),
+            oidc: self.oidc.or(under.oidc),
         }
     }
 
@@ -303,6 +310,7 @@ impl Settings {
             drain_timeout: ms(self.drain_timeout_ms, 10_000),
             log: self.log.unwrap_or_else(|| DEFAULT_LOG.to_owned()),
             log_format: self.log_format.unwrap_or_default(),
+            oidc: self.oidc.unwrap_or_default(),
             manual: Manual::default(),
         };
         config.check()?;
@@ -358,6 +366,7 @@ impl NodeConfig {
             )));
         }
         folders::check(self)?;
+        oidc::check(&self.oidc).map_err(invalid)?;
         if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
             return Err(invalid("connections, connections_per_address and request_timeout_ms must be at least 1"));
         }

@@ -76,6 +76,10 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let lag = state.context.replica.stats().map(|stats| stats.lag).unwrap_or_default();
     text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
     health(state, &mut text).await;
+    let oidc = &state.context.oidc;
+    text.gauge(metrics::OIDC_SETTINGS, [(vec![oidc.settings_hash()], 1.0)]);
+    let is_up = oidc.iter().map(|provider| (vec![&provider.settings.name], yes(provider.problem().is_none())));
+    text.gauge(metrics::OIDC_PROVIDER_UP, is_up);
     if let Ok(view) = &view {
         let releases = std::sync::Arc::clone(&state.seat_releases);
         let context = std::sync::Arc::clone(&state.context);

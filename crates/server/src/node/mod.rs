@@ -33,6 +33,7 @@ pub use logging::start as start_logging;
 pub use peers_left::answering;
 use quartermaster_api::api::offload::Offload;
 use quartermaster_api::api::{self, Context};
+use quartermaster_api::auth::oidc::Providers;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::ledger::known_rules;
 use quartermaster_core::domain::state::FIRST_RULES;
@@ -186,6 +187,7 @@ async fn serve(
 
     let mut context = Context::new(replica.clone(), api::Limits::default());
     context.offload = shares_thread.then(|| Offload::new(Handle::current()));
+    context.oidc = Providers::new(&config.oidc);
     context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
     let state = ServerState::behind(
@@ -215,6 +217,7 @@ async fn serve(
     });
     let gauges = tokio::spawn(gauges::run(replica.clone(), config.data_dir.clone()));
     let uses = tokio::spawn(token_use::run(Arc::clone(&context)));
+    let keys = tokio::spawn(read_keys(Arc::clone(&context)));
     let reset = tokio::spawn(admin_reset::run(replica.clone(), config.data_dir.clone()));
     let backups = config.backup_folder.clone().map(|folder| {
         let (replica, ca) = (replica.clone(), config.data_dir.join("identity/ca.pem"));
@@ -236,11 +239,15 @@ async fn serve(
         () = signals.wait_for_stop() => return Err(NodeError::Interrupted),
     }
     warnings.abort();
-    for task in [upkeep, gauges, uses, reset].into_iter().chain(backups).chain(promotion) {
+    for task in [upkeep, gauges, uses, keys, reset].into_iter().chain(backups).chain(promotion) {
         task.abort();
     }
     tracing::info!("the node has stopped");
     ended
+}
+
+async fn read_keys(context: Arc<Context>) {
+    context.oidc.keep_current().await;
 }
 
 /// Stops the listeners, waits for running requests, then stops the replica.

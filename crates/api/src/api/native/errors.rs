@@ -10,7 +10,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_replica::Unavailable;
 use serde_json::{Value, json};
 
-use super::schema::{Done, ErrorDetail, ErrorResponse, Timestamp};
+use super::schema::{Done, ErrorDetail, ErrorResponse, ID_TOKEN_REJECTED, Timestamp};
 use crate::api::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::api::refusal_messages::{self, Description, RefusalMessage};
 use crate::api::request::Head;
@@ -60,13 +60,30 @@ impl ErrorMessage {
 
 /// Returns the response for an error. A 503 or 504 has a header that says whether a write may have taken effect.
 pub(super) fn response(head: &Head, error: &ApiError) -> Response {
-    let ErrorMessage { status, code, message, numbers, hint, done, headers } = error_message(head, error);
+    finish_error_response(head, error, render(error_message(head, error)))
+}
+
+/// Returns the response for an ID token that is invalid, or that no user trusts.
+pub(super) fn id_token_rejected(message: String) -> Response {
+    let hint = "an administrator can find the cause in the node's log, or with `quartermaster oidc check FILE`";
+    render(challenge(describe(StatusCode::UNAUTHORIZED, ID_TOKEN_REJECTED, message, hint)))
+}
+
+/// Returns the response for an ID token that this node cannot verify. Another node may still have the keys.
+pub(super) fn provider_unavailable(provider: &str) -> Response {
+    let message = format!("cannot verify the ID token: this node cannot read the keys of provider {provider}");
+    let hint = "an administrator can find the cause with `quartermaster oidc check`";
+    render(describe(StatusCode::SERVICE_UNAVAILABLE, "provider_unavailable", message, hint).with(RETRY_AFTER, "5"))
+        .with("quartermaster-write", "not-done")
+}
+
+fn render(ErrorMessage { status, code, message, numbers, hint, done, headers }: ErrorMessage) -> Response {
     let mut response = Response::json(
         status,
         &ErrorResponse { error: ErrorDetail { code: code.into(), message, numbers, hint, done } },
     );
     response.headers.extend(headers);
-    finish_error_response(head, error, response)
+    response
 }
 
 /// Returns a 409 for a read that this node cannot serve in its current state. Unlike a refusal, it is not journaled.

@@ -13,6 +13,7 @@ pub mod schema;
 mod times;
 
 pub use handlers::license::term;
+pub use handlers::oidc::{group_link, trust_rule};
 pub use handlers::settings::{default_settings, domain_changes};
 use hyper::StatusCode;
 pub use journal_view::seat::rules as seat_rules;

@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, openapi, pool, renewal,
-    seat, seat_proof, session, settings, slave, source, statement, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, oidc, openapi, pool,
+    renewal, seat, seat_proof, session, settings, slave, source, statement, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -39,6 +39,10 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/login", PUBLIC, |call| Box::pin(account::login(call)))
         .operation("login", "Exchange a user name and password for a token")
         .request(one::<schema::LoginRequest>())
+        .response(one::<schema::LoginAnswer>()),
+    async_route("POST", "/api/v1/login/oidc", PUBLIC, |call| Box::pin(oidc::login(call)))
+        .operation("loginWithIdToken", "Exchange a job's OpenID Connect ID token for a token")
+        .request(one::<schema::IdTokenRequest>())
         .response(one::<schema::LoginAnswer>()),
     async_route("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
         .operation("logout", "Revoke the token used for this request"),
@@ -72,6 +76,11 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
         .operation("unlockUser", "Lift a user's lockouts and reset their failed login count on every node")
         .response(one::<schema::User>()),
+    async_route("PUT", "/api/v1/users/{name}/trust", MANAGE_USERS, |call| Box::pin(oidc::set_trust(call)))
+        .operation("setTrust", "Replace the rules by which jobs sign in as a user with an ID token")
+        .versioned()
+        .request(one::<schema::TrustRules>())
+        .response(one::<schema::User>()),
     sync_route("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
         .operation("getUserRights", "Show a user's rights and the equivalent vendor permissions")
         .response(one::<schema::Rights>()),
@@ -99,6 +108,19 @@ pub static ROUTES: &[Route] = &[
     async_route("DELETE", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::delete(call)))
         .operation("deleteUserGroup", "Delete a user group but keep its users")
         .versioned(),
+    async_route("PUT", "/api/v1/user-groups/{name}/links", MANAGE_USERS, |call| Box::pin(oidc::set_links(call)))
+        .operation("setLinks", "Replace the groups of OpenID Connect providers whose people join a user group")
+        .versioned()
+        .request(one::<schema::GroupLinks>())
+        .response(one::<schema::UserGroup>()),
+    sync_route("GET", "/api/v1/oidc", MANAGE_USERS, oidc::get)
+        .operation("getOidc", "Show this node's OpenID Connect providers")
+        .response(one::<schema::OidcStatus>()),
+    async_route("POST", "/api/v1/oidc/check", MANAGE_USERS, |call| Box::pin(oidc::check(call)))
+        .operation("checkOidc", "Read the providers' keys now, or check an ID token without logging in")
+        .read_only()
+        .request(one::<schema::IdTokenRequest>())
+        .response(one::<schema::OidcStatus>()),
     sync_route("GET", "/api/v1/roles", VIEW, account::list_roles)
         .operation("listRoles", "List roles")
         .response(page::<schema::Role>())

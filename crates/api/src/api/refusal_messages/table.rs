@@ -322,6 +322,39 @@ pub fn describe(refusal: &Refusal) -> Description {
         )
         .command("user list"),
 
+        // OpenID Connect
+        Refusal::RuleWithoutClaims {} => bad_request(
+            "a trust rule needs a claim that identifies the job, because a provider signs tokens for all of its users",
+            "name a claim such as sub, project_id or repository_id",
+        )
+        .cli("add --claim NAME=VALUE; to see the claims of an ID token", "oidc check FILE"),
+        Refusal::NotTrusted { user } => forbidden(
+            format!("user {user} is disabled, is not covered by a license, or does not trust this ID token"),
+            "ask an administrator to check the account",
+        )
+        .command("user show NAME"),
+        Refusal::NoLinkedGroup {} => forbidden(
+            "you are not in any group that has access to this cluster",
+            "ask an administrator to link one of your groups to a user group",
+        )
+        .command("user-group link NAME --provider PROVIDER --group GROUP"),
+        Refusal::NameInUse { user } => conflict(
+            format!("the name {user} belongs to another account"),
+            "ask an administrator to delete that account, or to choose another name_claim",
+        ),
+        Refusal::PersonalAccount { user } => conflict(
+            format!(
+                "{user} signs in through a provider, and cannot have a password, a trust rule or an unrestricted token"
+            ),
+            "create a separate user for programs",
+        )
+        .command("user create NAME --no-password"),
+        Refusal::LastPassword { user } => conflict(
+            format!("{user} is the last enabled user with the `manage_users` right who can sign in without a provider"),
+            "grant that right to another user with a password first",
+        )
+        .command("user create NAME --role admin"),
+
         // Seats
         Refusal::NoSuchSeatType { name } => describe_not_found("seat type", name),
         Refusal::SeatTypeExpired { r#type, .. } => conflict(

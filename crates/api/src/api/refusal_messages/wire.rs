@@ -1,5 +1,6 @@
 //! Converts a refusal from its stored form in the journal to its public form: a code, with numbers and names.
 
+use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_types::api::Refusal as Wire;
@@ -89,6 +90,12 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::NotYourSeat { id } => Wire::NotYourSeat { seat: *id },
         Refusal::SeatTokenOnly { id } => Wire::SeatTokenOnly { seat: *id },
         Refusal::RestrictedToken => Wire::RestrictedToken {},
+        Refusal::Oidc(OidcRefusal::NoClaims) => Wire::RuleWithoutClaims {},
+        Refusal::Oidc(OidcRefusal::NotTrusted { user }) => Wire::NotTrusted { user: truncate(user) },
+        Refusal::Oidc(OidcRefusal::NoLinkedGroup) => Wire::NoLinkedGroup {},
+        Refusal::Oidc(OidcRefusal::NameInUse { user }) => Wire::NameInUse { user: truncate(user) },
+        Refusal::Oidc(OidcRefusal::PersonalAccount { user }) => Wire::PersonalAccount { user: truncate(user) },
+        Refusal::Oidc(OidcRefusal::LastPassword { user }) => Wire::LastPassword { user: truncate(user) },
         Refusal::SeatNotGranted { id } => Wire::SeatNotGranted { seat: *id },
         Refusal::SeatIsBorrowed { id, user, until } => {
             Wire::SeatIsBorrowed { seat: *id, user: truncate(user), until: (*until).into() }

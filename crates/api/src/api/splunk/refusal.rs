@@ -139,6 +139,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         | Refusal::NotYourSeat { .. }
         | Refusal::SeatTokenOnly { .. }
         | Refusal::RestrictedToken
+        | Refusal::Oidc(_)
         | Refusal::ChangedMeanwhile { .. }
         | Refusal::NameTaken { .. }
         | Refusal::SeatNotGranted { .. }

@@ -70,8 +70,13 @@ const MAX_RELEASE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 /// Contains the wrapper's process id. It is set only for the supervisor.
 const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
 /// Variables that are removed from the job's environment.
-const HIDDEN_VARIABLES: [&str; 4] =
-    [WRAPPER_VARIABLE, "QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE"];
+const HIDDEN_VARIABLES: [&str; 5] = [
+    WRAPPER_VARIABLE,
+    "QUARTERMASTER_USER",
+    "QUARTERMASTER_PASSWORD_FILE",
+    "QUARTERMASTER_TOKEN_FILE",
+    "QUARTERMASTER_ID_TOKEN_FILE",
+];
 /// Variables in which schedulers and CI systems pass a job's id.
 const JOB_ID_VARIABLES: [&str; 6] =
     ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
@@ -161,6 +166,7 @@ impl Run {
         let Some(wrapper) = wrapper else { return Ok(wrapper::run()?) };
         let runtime = runtime()?;
         let result = runtime.block_on(self.supervise(context, wrapper));
+        runtime.block_on(context.client.sign_out());
         runtime.shutdown_background();
         result
     }

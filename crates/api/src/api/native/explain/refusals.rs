@@ -6,6 +6,7 @@
 
 use std::fmt::Display;
 
+use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::account::user::Right::ManageUsers;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::Record;
@@ -352,6 +353,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("if {actor} had used a password, a login token or an unrestricted API token.")],
             [],
         ),
+        Refusal::Oidc(refusal) => oidc(refusal),
         Refusal::SeatNotGranted { id } => because(
             "A queued request does not hold a seat yet.",
             [format!("if request {id} had been granted a seat.")],
@@ -392,6 +394,41 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             "Audited jobs cannot read more data in one license day than the license's threshold allows.",
             [format!("if the license's threshold had been {} or more.", volume(read.saturating_add(*asked)))],
             [Jobs(seat_type.clone())],
+        ),
+    }
+}
+
+fn oidc(refusal: &OidcRefusal) -> Reason {
+    match refusal {
+        OidcRefusal::NoClaims => because(
+            "A trust rule must tell one job from another.",
+            ["if the rule had named a claim such as `sub`.".to_owned()],
+            [],
+        ),
+        OidcRefusal::NotTrusted { user } => because(
+            "An ID token signs in only to an enabled account that trusts it.",
+            [format!("if {user} had been enabled, and had trusted the token.")],
+            [User(user.clone())],
+        ),
+        OidcRefusal::NoLinkedGroup => because(
+            "A person can sign in only as a member of a linked group.",
+            ["if one of the person's groups had been linked to a user group.".to_owned()],
+            [UserGroups],
+        ),
+        OidcRefusal::NameInUse { user } => because(
+            "A person never takes over an existing account.",
+            [format!("if no account had been called {user}.")],
+            [User(user.clone())],
+        ),
+        OidcRefusal::PersonalAccount { user } => because(
+            "A person's access must end soon after their provider withdraws it.",
+            [format!("if {user} had been an ordinary account.")],
+            [User(user.clone())],
+        ),
+        OidcRefusal::LastPassword { user } => because(
+            "At least one user must be able to manage users while every provider is down.",
+            ["if another enabled user with a password had held the `manage_users` right.".to_owned()],
+            [User(user.clone()), Right(ManageUsers)],
         ),
     }
 }

@@ -57,6 +57,12 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::DeleteRole => "A role can be deleted only if it is not in use.",
         Kind::PutUserGroup | Kind::EditUserGroup | Kind::DeleteUserGroup => "The members of a group inherit its roles.",
         Kind::CreateToken | Kind::RevokeToken => "A token acts on behalf of its owner until it expires or is revoked.",
+        Kind::SetTrust | Kind::SetLinks => {
+            "Administrators can admit jobs and people only to rights that they have themselves."
+        }
+        Kind::SignIn => {
+            "A job signs in as the user that trusts its ID token, and a person as a member of a linked group."
+        }
         Kind::RecordTokenUse => "A token's last-used time is updated at most once an hour.",
         Kind::LockOut => {
             "After too many failed logins from one address, the user is temporarily blocked from that address."

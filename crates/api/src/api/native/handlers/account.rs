@@ -1,6 +1,7 @@
 //! Handlers for logins, users, roles and tokens.
 
 use hyper::StatusCode;
+use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
 use quartermaster_core::domain::account::user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 use quartermaster_core::domain::account::{license, token_use};
 use quartermaster_core::domain::command::Command;
@@ -18,7 +19,7 @@ use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::condition::etag;
 use crate::api::login::{self, TokenRequest};
-use crate::api::native::journal_view::{credential, name_list, token_kind};
+use crate::api::native::journal_view::{credential, name_list, oidc, token_kind};
 use crate::api::native::schema;
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
@@ -44,7 +45,13 @@ pub(in crate::api::native) fn list_users(call: &Call) -> Result {
 
 pub(in crate::api::native) fn get_user(call: &Call) -> Result {
     must_be_or(call, call.path_param(0), Right::ManageUsers)?;
-    one_user(&call.view().state, call.path_param(0), StatusCode::OK)
+    let (state, name) = (&call.view().state, call.path_param(0));
+    let mut user = user(state, name, state.accounts.users.get(name).ok_or_else(|| missing("user", name))?);
+    // Unrelated jobs may share a user, and need not learn about each other.
+    if !call.caller().may(Right::ManageUsers) {
+        user.trust.clear();
+    }
+    Ok(Response::ok(&user).with_etag(user.etag.as_ref()))
 }
 
 pub(in crate::api::native) async fn delete_user(call: &mut Call) -> Result {
@@ -97,6 +104,10 @@ pub(in crate::api::native) async fn login(call: &mut Call) -> Result {
         ttl_ms: request.ttl_ms.map_or(most, |ttl_ms| ttl_ms.min(most)),
     };
     let (token, made) = login::make_token(&call.cx, &call.head, caller.actor, &token_request).await?;
+    logged_in(call, token, &made).await
+}
+
+pub(super) async fn logged_in(call: &Call, token: String, made: &Token) -> Result {
     let expires = made.expires.unless_never();
     let here = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     let notices = login_notices(&here.state);
@@ -132,6 +143,7 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
         slave: caller.slave.as_deref().map(pattern::written),
         source: call.view().state.accounts.sources.get(&caller.actor.user).map(ToString::to_string),
         pools: pool_owner::owned_by(&call.view().state, &caller.actor.user).map(ToString::to_string).collect(),
+        provider: call.view().state.accounts.oidc.person(&caller.actor.user).map(|person| person.provider.to_string()),
         notices: login_notices(&call.view().state),
     });
     Ok(with_cluster(response, &call.head, &call.view().state))
@@ -146,6 +158,8 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         slave: user.slave.as_deref().map(pattern::written),
         literal_slave: user.slave.as_deref().is_some_and(pattern::is_literal),
         source: state.accounts.sources.get(name).map(ToString::to_string),
+        trust: state.accounts.oidc.rules_of(name).iter().map(oidc::rule).collect(),
+        person: state.accounts.oidc.person(name).map(oidc::identity),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
         etag: etag(state, Object::User(name)),
@@ -169,7 +183,7 @@ pub(super) fn groups_of(state: &State, name: &str) -> Vec<String> {
     state.accounts.user_groups.of_user(name).map(ToString::to_string).collect()
 }
 
-fn one_user(state: &State, name: &str, status: StatusCode) -> Result {
+pub(super) fn one_user(state: &State, name: &str, status: StatusCode) -> Result {
     let user = state.accounts.users.get(name).ok_or_else(|| missing("user", name))?;
     let user = self::user(state, name, user);
     Ok(Response::json(status, &user).with_etag(user.etag.as_ref()))
@@ -278,7 +292,7 @@ fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
         label: token.label.to_string(),
         created: token.created.into(),
         expires: token.expires.unless_never(),
-        restricted: token.kind == TokenKind::Restricted,
+        restricted: token.kind.is_restricted(),
         last_used: last_used.map(Into::into),
     }
 }
@@ -311,11 +325,13 @@ pub(in crate::api::native) async fn create_token(call: &mut Call) -> Result {
     let actor = call.caller().actor.clone();
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     must_be_or(call, &user, Right::ManageUsers)?;
-    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(DEFAULT_TOKEN_TTL_MS));
+    let is_person = call.view().state.accounts.oidc.person(&user).is_some();
+    let default_ttl_ms = if is_person { MAX_PERSONAL_TOKEN_MS } else { DEFAULT_TOKEN_TTL_MS };
+    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(default_ttl_ms));
     if request.restricted && !call.view().state.rules.has_restricted_tokens() {
         return Err(needs_upgrade("a restricted token").into());
     }
-    let kind = if request.restricted { TokenKind::Restricted } else { TokenKind::Api };
+    let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
     let token_request = TokenRequest { user, kind, label, ttl_ms };
     let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
     let reply = schema::TokenAnswer { token, facts: self::token(&made, None) };

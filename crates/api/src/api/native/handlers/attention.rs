@@ -30,6 +30,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
+        items.extend(super::oidc::attention(call).take(MAX_PER_KIND));
         if let Some(item) = no_backup_folder(call, state) {
             // These would advise setting a schedule, which is not what is missing.
             items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));

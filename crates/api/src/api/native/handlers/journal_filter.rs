@@ -84,6 +84,7 @@ impl Filter {
             word.is_in(&record.actor.user)
                 || word.is_in(record.kind.name())
                 || (record.kind == CommandKind::CreateToken && word.is_in("sign-in") && is_sign_in())
+                || (record.kind == CommandKind::SignIn && word.is_in("sign-in"))
                 || word.is_in(&about)
         };
         self.matches_but_for_object(record)

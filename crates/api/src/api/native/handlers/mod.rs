@@ -13,6 +13,7 @@ pub(super) mod journal;
 mod journal_filter;
 pub(super) mod license;
 mod list;
+pub(super) mod oidc;
 mod owned;
 mod period;
 pub(super) mod pool;

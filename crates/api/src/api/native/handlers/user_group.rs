@@ -13,7 +13,7 @@ use super::account::{groups_of, list_after, must_be_or, names};
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::condition::etag;
-use crate::api::native::journal_view::name_list;
+use crate::api::native::journal_view::{name_list, oidc};
 use crate::api::native::schema;
 use crate::api::response::Response;
 use crate::api::rights::{VOCABULARIES, names_of};
@@ -52,11 +52,12 @@ fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::U
         roles: name_list(&group.roles),
         member_count: group.members.len(),
         members: whole.then(|| name_list(&group.members)),
+        links: state.accounts.oidc.links_of(name).iter().map(oidc::link).collect(),
         etag: etag(state, Object::UserGroup(name)),
     }
 }
 
-fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
+pub(super) fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
     let group = state.accounts.user_groups.get(name).ok_or_else(|| missing("user group", name))?;
     let group = self::group(state, name, group, true);
     Ok(Response::json(status, &group).with_etag(group.etag.as_ref()))

@@ -2,7 +2,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use quartermaster_core::domain::account::user::{Token, TokenKind, User};
+use quartermaster_core::domain::account::user::{Token, User};
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
 use quartermaster_core::domain::license::{License, Term};
@@ -13,7 +13,7 @@ use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::format_name;
 
-use super::{algorithm, backup, job, name_list, pool_name, report_status, seat, token_kind};
+use super::{algorithm, backup, job, name_list, oidc, pool_name, report_status, seat, token_kind};
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as ApiEvent, EventTerm};
@@ -89,6 +89,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         }
         Event::UserPut { name, user } => ApiEvent::UserPut { user: name.into(), account: account(user) },
         Event::UserBound { name, source } => ApiEvent::UserBound { user: name.into(), source: source.map(Into::into) },
+        Event::Oidc(event) => oidc::event(*event),
         Event::UserDeleted { name } => ApiEvent::UserDeleted { user: name.into() },
         Event::RolePut { name, rights, builtin } => ApiEvent::RolePut {
             role: name.into(),
@@ -230,7 +231,7 @@ fn token(token: Token) -> schema::EventToken {
         kind: token_kind(token.kind),
         label: token.label.into(),
         expires: token.expires.unless_never(),
-        restricted: token.kind == TokenKind::Restricted,
+        restricted: token.kind.is_restricted(),
     }
 }
 

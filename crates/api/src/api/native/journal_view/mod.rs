@@ -5,6 +5,7 @@
 
 mod event;
 mod job;
+pub(super) mod oidc;
 pub(super) mod seat;
 
 use quartermaster_core::domain::account::user::{Credential, TokenKind};
@@ -88,6 +89,7 @@ fn asked(asked: &RefusedRequest) -> schema::Asked {
 pub(super) const fn credential(credential: &Credential) -> (CredentialKind, Option<u64>) {
     match *credential {
         Credential::System => (CredentialKind::System, None),
+        Credential::IdToken => (CredentialKind::IdToken, None),
         Credential::Password { .. } => (CredentialKind::Password, None),
         Credential::Token { id, .. } => (CredentialKind::Token, Some(id)),
     }
@@ -119,7 +121,7 @@ pub(super) fn name_list(names: &Set<quartermaster_core::domain::name::Name>) -> 
 
 pub(super) const fn token_kind(kind: TokenKind) -> schema::TokenKind {
     match kind {
-        TokenKind::Session => schema::TokenKind::Session,
+        TokenKind::Session | TokenKind::Job => schema::TokenKind::Session,
         TokenKind::Api | TokenKind::Restricted => schema::TokenKind::Api,
         TokenKind::Seat => schema::TokenKind::Seat,
     }

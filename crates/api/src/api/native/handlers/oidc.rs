@@ -1,0 +1,130 @@
+//! Handlers for OpenID Connect: a job's login, trust rules, group links, and the state of this node's providers.
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::oidc::{GroupLink, OidcCommand, TrustRule};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_replica::Reply;
+
+use super::{Call, Result, account, user_group};
+use crate::api::native::errors;
+use crate::api::native::schema::{self, AttentionItem, OidcProviderKind, Severity, Topic};
+use crate::api::oidc_login::{self, SignInError};
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+use crate::auth::oidc::Claims;
+use crate::health::{Advice as _, item};
+
+/// Maximum size of a request with an ID token. Tokens that list a person's groups can reach 16 KiB.
+const MAX_BODY_BYTES: usize = 64 << 10;
+/// Maximum number of unusable rules and links in a response.
+const MAX_PROBLEMS: usize = 100;
+
+pub(in crate::api::native) async fn login(call: &mut Call) -> Result {
+    let request: schema::IdTokenRequest = schema::read(&call.body.read(&call.head, MAX_BODY_BYTES).await?)?;
+    let error =
+        match oidc_login::job(&call.cx, &call.head, request.id_token.0.trim(), request.username.as_deref()).await {
+            Ok((token, made)) => return account::logged_in(call, token, &made).await,
+            Err(error) => error,
+        };
+    error.record(&call.cx, &call.head);
+    match error {
+        SignInError::Rejected { message, .. } => Ok(errors::id_token_rejected(message)),
+        SignInError::Unavailable { provider, .. } => Ok(errors::provider_unavailable(&provider)),
+        SignInError::Api(error) => Err(error),
+    }
+}
+
+/// Converts a trust rule from its API form.
+#[must_use]
+pub fn trust_rule(rule: &schema::TrustRule) -> TrustRule {
+    let claims = rule.claims.iter().map(|(name, value)| (Name::from(name), Name::from(value))).collect();
+    TrustRule { provider: Name::from(&rule.provider), claims }
+}
+
+/// Converts a group link from its API form.
+#[must_use]
+pub fn group_link(link: &schema::GroupLink) -> GroupLink {
+    GroupLink { provider: Name::from(&link.provider), group: Name::from(&link.group) }
+}
+
+async fn submit(call: &mut Call, command: OidcCommand, body: &[u8]) -> Result<Reply> {
+    if !call.view().state.rules.has_oidc() {
+        return Err(needs_upgrade("signing in with OpenID Connect").into());
+    }
+    call.submit(Command::User(UserCommand::Oidc(command)), body).await
+}
+
+pub(in crate::api::native) async fn set_trust(call: &mut Call) -> Result {
+    let user = Name::from(call.path_param(0));
+    let (request, body) = call.json::<schema::TrustRules>().await?;
+    let command = OidcCommand::SetTrust { user: user.clone(), rules: request.rules.iter().map(trust_rule).collect() };
+    account::one_user(&submit(call, command, &body).await?.view.state, &user, StatusCode::OK)
+}
+
+pub(in crate::api::native) async fn set_links(call: &mut Call) -> Result {
+    let group = Name::from(call.path_param(0));
+    let (request, body) = call.json::<schema::GroupLinks>().await?;
+    let command = OidcCommand::SetLinks { group: group.clone(), links: request.links.iter().map(group_link).collect() };
+    user_group::one_group(&submit(call, command, &body).await?.view.state, &group, StatusCode::OK)
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    Ok(Response::ok(&status(call, call.cx.oidc.iter().map(|provider| provider.problem()).collect())))
+}
+
+/// Reads the keys of all providers, or explains what would become of a job's ID token.
+pub(in crate::api::native) async fn check(call: &mut Call) -> Result {
+    let (request, _) = call.json_or_none::<schema::IdTokenRequest>().await?;
+    let Some(request) = request else {
+        let problems = futures_util::future::join_all(call.cx.oidc.iter().map(|provider| provider.check())).await;
+        return Ok(Response::ok(&status(call, problems)));
+    };
+    let token = request.id_token.0.trim();
+    let found = call.cx.oidc.verify_job(token).await.map_err(SignInError::from).and_then(|(provider, claims)| {
+        oidc_login::trusting_user(&call.view().state, provider, &claims, request.username.as_deref())
+    });
+    let token = schema::CheckedIdToken {
+        claims: Claims::unverified(token).unwrap_or_default().flatten(),
+        problem: found.as_ref().err().and_then(SignInError::for_operators),
+        user: found.ok().map(|(user, _)| user.into()),
+    };
+    let status = status(call, call.cx.oidc.iter().map(|provider| provider.problem()).collect());
+    Ok(Response::ok(&schema::OidcStatus { token: Some(token), ..status }))
+}
+
+/// Describes this node's providers, given the problem of each.
+fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
+    let providers = call.cx.oidc.iter().zip(problems).map(|(provider, problem)| schema::OidcProvider {
+        name: provider.settings.name.clone(),
+        kind: if provider.settings.is_for_people() { OidcProviderKind::People } else { OidcProviderKind::Jobs },
+        issuer: provider.settings.issuer.clone(),
+        audience: provider.settings.audience().to_owned(),
+        keys: provider.key_count(),
+        problem,
+    });
+    let providers: Vec<_> = providers.collect();
+    let oidc = &call.view().state.accounts.oidc;
+    let trusted = oidc.trust.iter().flat_map(|(user, rules)| rules.iter().map(move |rule| (user, &rule.provider)));
+    let trusted = trusted.map(|(user, provider)| ("user", user, provider, OidcProviderKind::Jobs));
+    let linked = oidc.links.iter().flat_map(|(group, links)| links.iter().map(move |link| (group, &link.provider)));
+    let linked = linked.map(|(group, provider)| ("user group", group, provider, OidcProviderKind::People));
+    let unusable = trusted.chain(linked).filter_map(|(what, name, provider, kind)| {
+        let is_known = providers.iter().any(|known| *provider == known.name && known.kind == kind);
+        (!is_known)
+            .then(|| format!("{what} {name} refers to {provider}, which is not a provider for {kind} on this node"))
+    });
+    let problems = unusable.collect::<Set<String>>().into_iter().take(MAX_PROBLEMS).collect();
+    let (node, settings_hash) = (call.cx.replica.status().node, call.cx.oidc.settings_hash());
+    schema::OidcStatus { node, settings_hash, providers, problems, token: None }
+}
+
+/// Returns a warning for each provider that this node cannot use.
+pub(super) fn attention(call: &Call) -> impl Iterator<Item = AttentionItem> {
+    call.cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
+        let text = format!("this node cannot read the keys of OpenID Connect provider {}", provider.settings.name);
+        item(Severity::Warn, Topic::Cluster, "provider_unavailable", text).next("find the cause", "oidc check")
+    })
+}

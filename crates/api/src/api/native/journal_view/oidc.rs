@@ -1,0 +1,34 @@
+//! Converts trust rules, group links and their events to their API form.
+
+use quartermaster_core::domain::account::oidc::{GroupLink, Identity, OidcEvent, TrustRule};
+
+use crate::api::native::schema::{self, Event};
+
+pub(super) fn event(event: OidcEvent) -> Event {
+    match event {
+        OidcEvent::TrustSet { user, rules } => {
+            Event::TrustSet { user: user.into(), rules: rules.iter().map(rule).collect() }
+        }
+        OidcEvent::LinksSet { group, links } => {
+            Event::LinksSet { group: group.into(), links: links.iter().map(link).collect() }
+        }
+        OidcEvent::PersonSet { user, identity: who } => {
+            Event::PersonSet { user: user.into(), identity: who.as_ref().map(identity) }
+        }
+        OidcEvent::SignedIn { user, identity: who } => Event::SignedIn { user: user.into(), identity: identity(&who) },
+    }
+}
+
+pub(in crate::api::native) fn rule(rule: &TrustRule) -> schema::TrustRule {
+    let claims = rule.claims.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+    schema::TrustRule { provider: rule.provider.to_string(), claims }
+}
+
+pub(in crate::api::native) fn link(link: &GroupLink) -> schema::GroupLink {
+    schema::GroupLink { provider: link.provider.to_string(), group: link.group.to_string() }
+}
+
+pub(in crate::api::native) fn identity(identity: &Identity) -> schema::OidcIdentity {
+    let Identity { provider, issuer, subject } = identity;
+    schema::OidcIdentity { provider: provider.to_string(), issuer: issuer.to_string(), subject: subject.to_string() }
+}

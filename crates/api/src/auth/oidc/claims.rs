@@ -1,0 +1,76 @@
+//! The claims of an ID token or a UserInfo response.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::account::oidc::MAX_CLAIM_CHARS;
+use serde_json::{Map, Value};
+
+use super::{OidcError, rejected};
+
+/// Maximum number of claims that [`Claims::flatten`] returns.
+const MAX_LISTED: usize = 200;
+
+/// A JSON object of claims.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Claims(pub(super) Map<String, Value>);
+
+impl Claims {
+    /// Returns what a token claims, without verifying anything.
+    ///
+    /// # Errors
+    /// Fails if the text is not a signed JWT.
+    pub fn unverified(token: &str) -> Result<Claims, OidcError> {
+        let claims = jsonwebtoken::dangerous::insecure_decode_claims(token);
+        claims.map(Claims).map_err(|_quotes_the_token| rejected("the ID token is not a JWT"))
+    }
+
+    /// Returns a claim. A name that starts with `/` is a JSON pointer.
+    pub(super) fn get(&self, name: &str) -> Option<&Value> {
+        let Some(pointer) = name.strip_prefix('/') else { return self.0.get(name).filter(|value| !value.is_null()) };
+        let (first, rest) = pointer.split_at(pointer.find('/').unwrap_or(pointer.len()));
+        self.0.get(&first.replace("~1", "/").replace("~0", "~"))?.pointer(rest).filter(|value| !value.is_null())
+    }
+
+    /// Returns a claim that is a string, a number or a boolean, as text.
+    #[must_use]
+    pub fn text(&self, name: &str) -> Option<String> {
+        self.get(name).and_then(scalar)
+    }
+
+    /// Returns a claim that is a list or a single value.
+    pub(super) fn list(&self, name: &str) -> Vec<String> {
+        match self.get(name) {
+            Some(Value::Array(items)) => items.iter().filter_map(scalar).collect(),
+            other => other.and_then(scalar).into_iter().collect(),
+        }
+    }
+
+    /// Returns the claims under the names by which a trust rule can refer to them.
+    #[must_use]
+    pub fn flatten(&self) -> BTreeMap<String, String> {
+        let escaped = |name: &str| format!("/{}", name.replace('~', "~0").replace('/', "~1"));
+        let named = |(name, value): (&String, &Value)| if value.is_object() { escaped(name) } else { name.clone() };
+        let mut open: Vec<(String, &Value)> = self.0.iter().map(|claim| (named(claim), claim.1)).collect();
+        let mut found = BTreeMap::new();
+        while let Some((name, value)) = open.pop().filter(|_| found.len() < MAX_LISTED) {
+            let inner = value.as_object().into_iter().flatten().filter(|_| name.len() < MAX_CLAIM_CHARS);
+            open.extend(inner.map(|(inner, value)| (format!("{name}{}", escaped(inner)), value)));
+            found.extend(scalar(value).map(|text| (name, text)));
+        }
+        found
+    }
+}
+
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+/// Formats text from a token or a provider for a message.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    format!("{:?}", text.chars().take(MAX_CLAIM_CHARS).collect::<String>())
+}

@@ -1,0 +1,163 @@
+//! One provider, and the node's copy of its keys.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::fetch::{Published, fetch};
+use super::id_token::IdToken;
+use super::{Claims, OidcError, ProviderSettings};
+
+/// Interval at which the keys are read. A key that the provider has withdrawn is accepted for at most this long.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+/// Interval at which the keys are read after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum time between two reads that requests cause. Anybody can send a token with an unknown key.
+const MIN_DEMAND_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum age of the keys that are used while the provider is down.
+const MAX_KEY_AGE: Duration = Duration::from_hours(24);
+/// Maximum time that a request waits for a read, which leaves it time to respond.
+const MAX_WAIT: Duration = Duration::from_secs(3);
+
+/// An OpenID Connect provider.
+pub struct Provider {
+    pub settings: ProviderSettings,
+    known: Mutex<Known>,
+    /// Locked during a read. Holds the time of the last read that a request caused.
+    reading: Arc<tokio::sync::Mutex<Option<Instant>>>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// The result of the last successful read, and its time.
+    published: Option<(Arc<Published>, Instant)>,
+    /// The reason why the last read failed.
+    problem: Option<String>,
+}
+
+/// The occasion for reading a provider's keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    /// The schedule, or an administrator's check.
+    Routine,
+    /// A request that the known keys cannot serve.
+    Demand,
+}
+
+impl Provider {
+    pub(super) fn new(settings: ProviderSettings) -> Arc<Provider> {
+        Arc::new(Provider { settings, known: Mutex::default(), reading: Arc::default() })
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn usable(&self) -> Option<Arc<Published>> {
+        self.known().published.clone().filter(|(_, read)| read.elapsed() < MAX_KEY_AGE).map(|(published, _)| published)
+    }
+
+    /// Returns the number of keys that the node accepts.
+    #[must_use]
+    pub fn key_count(&self) -> usize {
+        self.usable().map_or(0, |published| published.keys.len())
+    }
+
+    /// Returns the reason why the provider does not work, if there is one.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let failure = self.known().problem.clone();
+        failure.or_else(|| match self.usable() {
+            None => Some("it has not responded yet".to_owned()),
+            Some(published) => published.keys.is_empty().then(|| "it has no RS256 or ES256 signing key".to_owned()),
+        })
+    }
+
+    pub(super) fn unavailable(&self, cause: String) -> OidcError {
+        OidcError::Unavailable { provider: self.settings.name.clone(), cause }
+    }
+
+    pub(super) async fn keep_current(self: &Arc<Self>) {
+        loop {
+            self.read(Occasion::Routine).await;
+            let due = Instant::now() + REFRESH_INTERVAL;
+            sleep(RETRY_INTERVAL).await;
+            while self.problem().is_none() && Instant::now() < due {
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Reads the keys now, and returns the reason why the provider does not work, if there is one.
+    pub async fn check(self: &Arc<Self>) -> Option<String> {
+        match timeout(MAX_WAIT, self.read(Occasion::Routine)).await {
+            Ok(()) => self.problem(),
+            Err(_elapsed) => Some(format!("it did not respond within {} s", MAX_WAIT.as_secs())),
+        }
+    }
+
+    /// Reads the keys in a task, so that a caller that stops waiting does not waste the attempt.
+    async fn read(self: &Arc<Self>, occasion: Occasion) {
+        let mut demanded = Arc::clone(&self.reading).lock_owned().await;
+        if occasion == Occasion::Demand {
+            if demanded.is_some_and(|at| at.elapsed() < MIN_DEMAND_INTERVAL) {
+                return;
+            }
+            *demanded = Some(Instant::now());
+        }
+        let provider = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            provider.store(fetch(&provider.settings).await);
+            drop(demanded);
+        });
+        drop(task.await);
+    }
+
+    fn store(&self, read: Result<Published, String>) {
+        let (mut known, provider) = (self.known(), &self.settings.name);
+        match read {
+            Ok(published) => {
+                if known.problem.take().is_some() || known.published.is_none() {
+                    tracing::info!(
+                        provider,
+                        keys = published.keys.len(),
+                        "read the keys of an OpenID Connect provider"
+                    );
+                }
+                known.published = Some((Arc::new(published), Instant::now()));
+            }
+            Err(cause) => {
+                if known.problem.as_ref() != Some(&cause) {
+                    tracing::warn!(provider, cause, "cannot read the keys of an OpenID Connect provider");
+                }
+                known.problem = Some(cause);
+            }
+        }
+    }
+
+    /// Returns the metadata and the keys, reading them first if the node has none.
+    pub(super) async fn published(self: &Arc<Self>) -> Result<Arc<Published>, OidcError> {
+        if self.usable().is_none() {
+            drop(timeout(MAX_WAIT, self.read(Occasion::Demand)).await);
+        }
+        self.usable().ok_or_else(|| self.unavailable(self.problem().unwrap_or_default()))
+    }
+
+    /// Verifies an ID token of this provider, and returns its claims.
+    pub(super) async fn verify(self: &Arc<Self>, text: &str) -> Result<Claims, OidcError> {
+        let token = IdToken::parse(text)?;
+        let verify = || self.usable().map_or(Ok(None), |published| token.verify(&published.keys, &self.settings));
+        if let Some(claims) = verify()? {
+            return Ok(claims);
+        }
+        // The provider may have a new key.
+        let is_read = timeout(MAX_WAIT, self.read(Occasion::Demand)).await.is_ok();
+        match (verify()?, self.problem()) {
+            (Some(claims), _) => Ok(claims),
+            (None, Some(cause)) => Err(self.unavailable(cause)),
+            (None, None) if is_read => Err(token.not_signed_by(&self.settings.name)),
+            (None, None) => Err(self.unavailable("timed out reading its keys".to_owned())),
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The `[[oidc]]` tables of a node's configuration.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use quartermaster_client::Proxy;
+use reqwest::Url;
+use serde::Deserialize;
+
+/// The console's path to which a provider sends the browser back.
+pub const CALLBACK_PATH: &str = "/ui/oidc/callback";
+/// Maximum number of providers.
+const MAX_PROVIDERS: usize = 100;
+/// Maximum length of a provider's name.
+const MAX_NAME_BYTES: usize = 40;
+/// The usual audience of the token that every pod has for the Kubernetes API, if that differs from the issuer.
+const KUBERNETES_API: &str = "https://kubernetes.default.svc";
+
+/// The settings of one provider. It is for people if it has a `client_id`, and for jobs if it has an `audience`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProviderSettings {
+    /// The name that trust rules and group links refer to.
+    pub name: String,
+    /// The exact `iss` claim of its tokens.
+    pub issuer: String,
+    /// The `aud` claim of a job's token.
+    pub audience: Option<String>,
+    /// The URL of the key set, instead of the one in the issuer's metadata.
+    pub keys_url: Option<String>,
+    /// A file with the key set.
+    pub keys_file: Option<PathBuf>,
+    /// A file with a bearer token for `keys_url`.
+    pub token_file: Option<PathBuf>,
+    /// A PEM file with the CAs to trust instead of the system's.
+    pub ca: Option<PathBuf>,
+    /// An HTTP proxy.
+    pub proxy: Option<String>,
+    pub client_id: Option<String>,
+    pub client_secret_file: Option<PathBuf>,
+    /// The redirect URI that is registered with the provider. By default, each node uses its own address.
+    pub redirect: Option<String>,
+    /// The scopes to request in addition to `openid`.
+    pub scopes: Option<Vec<String>>,
+    pub groups_claim: Option<String>,
+    /// The claim that names a new account.
+    pub name_claim: Option<String>,
+}
+
+impl ProviderSettings {
+    #[must_use]
+    pub const fn is_for_people(&self) -> bool {
+        self.client_id.is_some()
+    }
+
+    /// Returns the `aud` claim that tokens must have.
+    #[must_use]
+    pub fn audience(&self) -> &str {
+        self.client_id.as_deref().or(self.audience.as_deref()).unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn groups_claim(&self) -> &str {
+        self.groups_claim.as_deref().unwrap_or("groups")
+    }
+
+    /// Returns the redirect URI of the node with this URL.
+    #[must_use]
+    pub fn redirect(&self, own_url: &str) -> String {
+        self.redirect.clone().unwrap_or_else(|| format!("{own_url}{CALLBACK_PATH}"))
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        if !(1..=MAX_NAME_BYTES).contains(&self.name.len()) || !self.name.bytes().all(is_plain) {
+            return Err(format!("name must have 1 to {MAX_NAME_BYTES} letters, digits, hyphens or underscores"));
+        }
+        if self.audience.is_some() == self.client_id.is_some() || self.audience().is_empty() {
+            return Err("set either audience (for jobs) or client_id (for people)".to_owned());
+        }
+        if self.keys_url.is_none() && self.keys_file.is_none() {
+            secure_url("issuer", &self.issuer)?;
+        } else if self.issuer.is_empty() {
+            return Err("issuer must not be empty".to_owned());
+        }
+        self.keys_url.as_deref().map(|url| secure_url("keys_url", url)).transpose()?;
+        self.proxy.as_deref().map(Proxy::new).transpose().map_err(|error| error.to_string())?;
+        if self.token_file.is_some() && self.keys_url.is_none() {
+            return Err("token_file requires keys_url".to_owned());
+        }
+        if self.is_for_people() { self.check_for_people() } else { self.check_for_jobs() }
+    }
+
+    fn check_for_jobs(&self) -> Result<(), String> {
+        let has_claims = self.groups_claim.is_some() || self.name_claim.is_some() || self.scopes.is_some();
+        if has_claims || self.redirect.is_some() || self.client_secret_file.is_some() {
+            return Err(
+                "client_secret_file, redirect, scopes, groups_claim and name_claim require client_id".to_owned()
+            );
+        }
+        if self.keys_url.is_some() && self.keys_file.is_some() {
+            return Err("set only one of keys_url and keys_file".to_owned());
+        }
+        if self.audience() == self.issuer || self.audience().starts_with(KUBERNETES_API) {
+            return Err(
+                "audience must identify this cluster, not the issuer: a token that was meant for the issuer's \
+                        own API must never be sent to a node"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
+    fn check_for_people(&self) -> Result<(), String> {
+        if self.keys_url.is_some() || self.keys_file.is_some() {
+            return Err("keys_url and keys_file cannot be used with client_id".to_owned());
+        }
+        if let Some(redirect) = &self.redirect
+            && (secure_url("redirect", redirect)?.path() != CALLBACK_PATH || !redirect.ends_with(CALLBACK_PATH))
+        {
+            return Err(format!("redirect must be the console's address, followed by {CALLBACK_PATH}"));
+        }
+        Ok(())
+    }
+}
+
+/// Validates the providers of a node. It does not contact them or read their files, so that a node can always start.
+///
+/// # Errors
+/// Fails with a message that names the provider and the setting.
+pub fn check(all: &[ProviderSettings]) -> Result<(), String> {
+    if all.len() > MAX_PROVIDERS {
+        return Err(format!("limit of {MAX_PROVIDERS} oidc providers exceeded"));
+    }
+    for (at, one) in all.iter().enumerate() {
+        let invalid = |what: &str| format!("invalid oidc provider {:?}: {what}", one.name);
+        one.check().map_err(|what| invalid(&what))?;
+        if all[..at].iter().any(|other| other.name == one.name) {
+            return Err(invalid("another provider has the same name"));
+        }
+        if all[..at].iter().any(|other| other.issuer == one.issuer && other.audience() == one.audience()) {
+            return Err(invalid("another provider has the same issuer and audience, so their tokens look the same"));
+        }
+    }
+    Ok(())
+}
+
+/// Parses a URL whose traffic cannot be read or changed on the way.
+pub(super) fn secure_url(what: &str, text: &str) -> Result<Url, String> {
+    let is_loopback = |url: &Url| {
+        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    };
+    let is_secure = |url: &Url| url.scheme() == "https" || (url.scheme() == "http" && is_loopback(url));
+    let url =
+        Url::parse(text).ok().filter(|url| is_secure(url) && url.username().is_empty() && url.password().is_none());
+    url.ok_or_else(|| format!("{what} must be an https URL without credentials; http works only on loopback"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn provider(changes: Value) -> ProviderSettings {
+        let mut all = json!({"name": "ci", "issuer": "https://ci.example", "audience": "https://qm.example"});
+        all.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+        serde_json::from_value(all).unwrap()
+    }
+
+    #[test]
+    fn settings_that_are_unsafe_or_cannot_work_are_rejected() {
+        for (changes, expected) in [
+            (json!({"name": "a b"}), "name must"),
+            (json!({"audience": null}), "either audience"),
+            (json!({"client_id": "qm"}), "either audience"),
+            (json!({"issuer": "http://ci.example"}), "issuer must be an https URL"),
+            (json!({"keys_url": "http://ci.example/keys"}), "keys_url must be an https URL"),
+            (json!({"token_file": "token"}), "requires keys_url"),
+            (json!({"audience": "https://ci.example"}), "not the issuer"),
+            (json!({"audience": "https://kubernetes.default.svc.cluster.local"}), "not the issuer"),
+            (json!({"groups_claim": "roles"}), "require client_id"),
+            (json!({"audience": null, "client_id": "qm", "keys_file": "keys"}), "cannot be used with client_id"),
+            (json!({"audience": null, "client_id": "qm", "redirect": "https://qm.example/ui/"}), CALLBACK_PATH),
+        ] {
+            let error = check(&[provider(changes)]).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+        let other = |changes| check(&[provider(json!({})), provider(changes)]);
+        assert!(other(json!({"audience": "other"})).unwrap_err().contains("same name"));
+        assert!(other(json!({"name": "other"})).unwrap_err().contains("same issuer and audience"));
+        assert_eq!(other(json!({"name": "other", "issuer": "no URL", "keys_file": "keys"})), Ok(()));
+    }
+}

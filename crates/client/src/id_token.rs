@@ -1,0 +1,138 @@
+//! Signs in with an OpenID Connect ID token, such as that of a CI job or a Kubernetes service account.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quartermaster_types::text;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::send::Delivered;
+use super::types::{IdTokenRequest, LoginAnswer};
+use super::{Client, ClientError, Credential, Inner, Request, Secret, check_encrypted};
+
+/// Maximum size of an ID token file.
+const MAX_FILE_BYTES: usize = 60 << 10;
+
+/// An ID token, and the login that it was exchanged for. Clones share the login. See [`Client::with_id_token`].
+#[derive(Debug, Clone)]
+pub struct IdToken {
+    source: Source,
+    user: Option<String>,
+    /// Locked while signing in, so that concurrent requests share one login.
+    login: Arc<Mutex<Option<Secret>>>,
+}
+
+#[derive(Debug, Clone)]
+enum Source {
+    Fixed(Secret),
+    File(PathBuf),
+}
+
+impl IdToken {
+    /// Uses this token for every sign-in.
+    #[must_use]
+    pub fn new(token: Secret) -> IdToken {
+        IdToken { source: Source::Fixed(token), user: None, login: Arc::default() }
+    }
+
+    /// Reads the token from a file for every sign-in, so that it can be rotated.
+    #[must_use]
+    pub fn from_file(path: impl Into<PathBuf>) -> IdToken {
+        IdToken { source: Source::File(path.into()), user: None, login: Arc::default() }
+    }
+
+    /// Selects the user to sign in as, which is necessary only if several users trust the token.
+    #[must_use]
+    pub fn with_user(self, user: Option<String>) -> IdToken {
+        IdToken { user, ..self }
+    }
+
+    /// Returns the token of the current login, without waiting for one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_login(&self) -> Option<Secret> {
+        self.login.try_lock().ok()?.clone()
+    }
+
+    fn read(&self) -> Result<String, ClientError> {
+        match &self.source {
+            Source::Fixed(token) => Ok(token.expose().to_owned()),
+            Source::File(path) => text::read_at_most(path, MAX_FILE_BYTES).map_err(|error| {
+                ClientError::Config(format!("cannot read the ID token in {}: {error}", path.display()))
+            }),
+        }
+    }
+
+    /// Returns the login's token, and whether it is new. Signs in if there is no login, or only the `rejected` one.
+    async fn login(&self, client: &Client, rejected: Option<&Secret>) -> Result<(Secret, bool), ClientError> {
+        let Ok(mut login) = timeout(client.inner.timeout, self.login.lock()).await else {
+            return Err(ClientError::NotServed { tried: Vec::new(), retry_after: None });
+        };
+        login.take_if(|token| Some(&*token) == rejected);
+        if let Some(token) = &*login {
+            return Ok((token.clone(), false));
+        }
+        let mut request = IdTokenRequest::new(self.read()?.trim());
+        request.username.clone_from(&self.user);
+        let delivered = client.plain(Credential::None).deliver_as_is(Request::login_with_id_token(&request)).await;
+        // Whatever became of the sign-in, the caller's own request was not sent.
+        let delivered = delivered.map_err(|error| match error {
+            ClientError::Unknown { tried, .. } => ClientError::NotServed { tried, retry_after: None },
+            other => other,
+        })?;
+        let token = Secret::new(&delivered.reply.read::<LoginAnswer>()?.token);
+        Ok((login.insert(token).clone(), true))
+    }
+
+    /// Sends a request under the login, and signs in again if that has expired or was revoked.
+    pub(crate) async fn deliver(&self, client: &Client, mut request: Request) -> Result<Delivered, ClientError> {
+        request.ensure_key();
+        let (token, is_new) = self.login(client, None).await?;
+        match client.with_credential(Credential::Bearer(token.clone())).deliver_as_is(request.clone()).await {
+            Err(ClientError::Refused { status: 401, .. }) if !is_new => {}
+            result => return result,
+        }
+        let (token, _) = self.login(client, Some(&token)).await?;
+        let delivered = client.with_credential(Credential::Bearer(token)).deliver_as_is(request).await?;
+        // An earlier attempt on another node may have been applied before the login ended.
+        Ok(Delivered { repeated: true, ..delivered })
+    }
+}
+
+impl Client {
+    /// The same client, which authenticates with an ID token instead of its credential. It exchanges the token for a
+    /// login with its first request, and again whenever the login has ended. Requires version 0.4.
+    ///
+    /// ```no_run
+    /// # use quartermaster_client::{Client, ClientConfig, ClientError, IdToken};
+    /// # async fn example() -> Result<(), ClientError> {
+    /// let client = Client::new(ClientConfig::new(["https://n1.example:8089"]))?;
+    /// let client = client.with_id_token(IdToken::from_file("/var/run/secrets/quartermaster/token"))?;
+    /// println!("signed in as {}", client.whoami().await?.username);
+    /// client.end_id_token_login().await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if the token would go over plain HTTP to another machine.
+    pub fn with_id_token(self, id_token: IdToken) -> Result<Client, ClientError> {
+        check_encrypted(&self.inner.nodes)?;
+        Ok(self.with_inner(Inner { id_token: Some(id_token), ..Inner::clone(&self.inner) }))
+    }
+
+    /// Revokes the login that this client got for its ID token, if there is one. Seats stay checked out.
+    ///
+    /// # Errors
+    /// See [`ClientError`]. After an error, the login expires by itself.
+    pub async fn end_id_token_login(&self) -> Result<(), ClientError> {
+        let Some(id_token) = &self.inner.id_token else { return Ok(()) };
+        let Some(token) = id_token.login.lock().await.take() else { return Ok(()) };
+        self.plain(Credential::Bearer(token)).logout().await
+    }
+
+    /// Returns a client whose requests are neither dry runs nor about the past.
+    fn plain(&self, credential: Credential) -> Client {
+        Client { reason: None, on_changes: None, dry_run: false, past: None, ..self.with_credential(credential) }
+    }
+}
