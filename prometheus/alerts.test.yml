@@ -968,3 +968,27 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1, use: server }
             exp_annotations: { summary: The server certificate of n1 has expired, runbook_url: docs/monitoring.md#certificateexpiressoon }
+  # n2 is restarted with n1's settings after 40 minutes, and can then reach the provider.
+  - name: OpenID Connect
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_oidc_settings_info{job="quartermaster",cluster="c1",instance="n1",hash="aa"}', values: '1x60' }
+      - { series: 'quartermaster_oidc_settings_info{job="quartermaster",cluster="c1",instance="n2",hash="bb"}', values: '1x40 stale' }
+      - { series: 'quartermaster_oidc_settings_info{job="quartermaster",cluster="c1",instance="n2",hash="aa"}', values: '_x41 1x19' }
+      - { series: 'quartermaster_oidc_provider_up{job="quartermaster",cluster="c1",instance="n1",provider="corp"}', values: '1x60' }
+      - { series: 'quartermaster_oidc_provider_up{job="quartermaster",cluster="c1",instance="n2",provider="corp"}', values: '0x40 1x19' }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: OidcProviderDown, exp_alerts: [] }
+      - { eval_time: 20m, alertname: OidcSettingsDiffer, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: OidcProviderDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, provider: corp }
+            exp_annotations: { summary: 1 of the nodes cannot read the keys of OpenID Connect provider corp, runbook_url: docs/monitoring.md#oidcproviderdown }
+      - eval_time: 35m
+        alertname: OidcSettingsDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
+            exp_annotations: { summary: The nodes have 2 different sets of OpenID Connect settings, runbook_url: docs/monitoring.md#oidcsettingsdiffer }
+      - { eval_time: 45m, alertname: OidcProviderDown, exp_alerts: [] }
+      - { eval_time: 45m, alertname: OidcSettingsDiffer, exp_alerts: [] }
