@@ -34,6 +34,7 @@ mod manual;
 mod membership;
 mod names;
 mod node;
+mod oidc;
 mod outages;
 mod output;
 mod overview;
