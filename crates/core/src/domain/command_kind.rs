@@ -154,6 +154,10 @@ pub enum CommandKind {
     SetLinks,
     /// An ID token was exchanged for a login.
     SignIn,
+    /// [`SeatCommand::Bind`]
+    BindSeats,
+    /// [`SeatCommand::Unbind`]
+    UnbindSeats,
 }
 
 /// The hash chain that a record belongs to.
@@ -245,6 +249,8 @@ impl CommandKind {
             CommandKind::BorrowSeat => "borrow_seat",
             CommandKind::ReserveSeats => "reserve_seats",
             CommandKind::SetSeatRules => "set_seat_rules",
+            CommandKind::BindSeats => "bind_seats",
+            CommandKind::UnbindSeats => "unbind_seats",
             CommandKind::GrantSeats => "grant_seats",
             CommandKind::ExtendSeats => "extend_seats",
             CommandKind::ExpireSeats => "expire_seats",
