@@ -1,0 +1,169 @@
+"""`seat run` and agents sign in with service account tokens from Kubernetes' API server."""
+
+import json
+import secrets
+import subprocess
+import time
+from pathlib import Path
+
+from harness import Cluster, Member, done
+from nodes import Daemon, local, run, say
+
+from oidc.site import Site, administer, expect, items, until
+
+ISSUER = "https://kubernetes.default.svc.cluster.local"
+AUDIENCE = "https://quartermaster.example"
+
+
+class ApiServer:
+    """Uses RBAC, as real clusters do, so its keys cannot be read anonymously."""
+
+    def __init__(self, site: Site) -> None:
+        client, peer, self.port = local.free_ports(3)
+        self.site, self.admin = site, secrets.token_hex(16)
+        self.url, self.etcd = f"https://127.0.0.1:{self.port}", f"http://127.0.0.1:{client}"
+        self.ca = site.home / "api" / "apiserver.crt"
+        (site.home / "tokens.csv").write_text(f"{self.admin},operator,1,system:masters\n", encoding="utf-8")
+        urls = f"--listen-client-urls {self.etcd} --advertise-client-urls {self.etcd} --listen-peer-urls http://127.0.0.1:{peer}"
+        site.start("etcd", "etcd", "--data-dir", "etcd", *urls.split())
+        self.daemon = self.start_with_new_key()
+        done(self.kubectl("create namespace logging"))
+        for account in ("agent", "job", "other", "quartermaster"):
+            done(self.kubectl(f"create serviceaccount {account} --namespace logging"))
+
+    def start_with_new_key(self) -> Daemon:
+        key = self.site.home / "accounts.key"
+        subprocess.run(["openssl", "genrsa", "-out", key, "2048"], capture_output=True, check=True)
+        options = (
+            f"--etcd-servers {self.etcd} --cert-dir api --token-auth-file tokens.csv --authorization-mode RBAC"
+            f" --service-account-issuer {ISSUER} --service-account-key-file {key} --service-account-signing-key-file {key}"
+            f" --bind-address 127.0.0.1 --secure-port {self.port} --advertise-address 127.0.0.1"
+            " --endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24"
+        )
+        daemon = self.site.start("kube-apiserver", "kube-apiserver", *options.split())
+        until("the API server runs with a new signing key", 180, lambda: self.kubectl("get --raw /readyz").returncode == 0)
+        return daemon
+
+    def kubectl(self, line: str) -> subprocess.CompletedProcess[str]:
+        access = ["--server", self.url, "--certificate-authority", self.ca, "--token", self.admin]
+        return run(
+            Path("kubectl"), [*line.split(), *access, "--kubeconfig", "/dev/null", "--cache-dir", self.site.home / "cache"]
+        )
+
+    def project(self, account: str, audience: str | None = AUDIENCE) -> Path:
+        """Issues a token, and replaces the account's file atomically, as the kubelet does."""
+        issued = self.kubectl(f"create token {account} --namespace logging" + (f" --audience {audience}" if audience else ""))
+        done(issued)
+        fresh = self.site.home / "fresh.jwt"
+        local.write_secret(fresh, issued.stdout)
+        return fresh.replace(self.site.home / f"{account}.jwt")
+
+
+class Pods:
+    def __init__(self, site: Site) -> None:
+        self.site, self.api = site, ApiServer(site)
+        self.cluster: Cluster[Member] = site.cluster()
+        keys = {"keys_url": f"{self.api.url}/openid/v1/jwks", "ca": self.api.ca}
+        own = self.api.project("quartermaster", audience=None)
+        site.configure(self.cluster, name="kubernetes", issuer=ISSUER, audience=AUDIENCE, token_file=own, **keys)
+        done(run(site.binary, ["license", "keygen", "--out", "issuer.pem"], cwd=site.home))
+        for line in [
+            f"license issue --quota 1GB --seats sim=1 --key {site.home}/issuer.pem",
+            "user create agents --role reporter --no-password",
+            "user trust agents --provider kubernetes --claim sub=system:serviceaccount:logging:agent",
+            "user create ci --role seat_holder --no-password",
+            "user trust ci --provider kubernetes --claim /kubernetes.io/namespace=logging"
+            " --claim /kubernetes.io/serviceaccount/name=job",
+            "oidc check",
+        ]:
+            administer(self.cluster, line)
+
+    def access(self, account: str) -> list[object]:
+        addresses = ",".join(member.api for member in self.cluster.members)
+        return ["--addr", addresses, "--id-token-file", self.site.home / f"{account}.jwt"]
+
+    def start_agent(self, name: str, file: Path, scan_ms: int) -> Daemon:
+        options = ["--slave", name, "--state-dir", name, "--watch", file, "--scan-interval-ms", scan_ms]
+        return self.site.start(name, self.site.binary, "agent", *options, *self.access("agent"))
+
+    def start_job(self, name: str) -> Daemon:
+        """Starts a job that holds the only seat until the file NAME.end exists."""
+        script = f"touch {name}.started; until [ -e {name}.end ]; do sleep 1; done"
+        return self.site.start(
+            name, self.site.binary, "seat", "run", "sim", "--wait", "10m", *self.access("job"), "--", "sh", "-c", script
+        )
+
+    def counted(self) -> int:
+        time.sleep(1)
+        return sum(pool["used_bytes"] for pool in items(self.cluster, "pools"))
+
+    def logins(self, user: str) -> set[int]:
+        return {token["id"] for token in items(self.cluster, f"tokens?user={user}&all=true")}
+
+
+def append(file: Path, size: int) -> None:
+    with file.open("ab") as lines:
+        lines.write(b"x" * (size - 1) + b"\n")
+
+
+def check_rotation(site: Site) -> None:
+    pods, file = Pods(site), site.home / "app.txt"
+    administer(pods.cluster, "settings set --session 1m --report-interval 1s")
+    for audience, reason in [(None, "(claim aud)"), (AUDIENCE, "no user trusts")]:
+        pods.api.project("other", audience)
+        refused = run(site.binary, ["whoami", *pods.access("other")])
+        expect(refused.returncode == 4 and reason in refused.stderr, f"another pod is refused: {refused.stderr.splitlines()[:1]}")
+
+    old = pods.api.project("agent").read_text(encoding="utf-8")
+    pods.api.project("job")
+    append(file, 1_000)
+    agent, holder = pods.start_agent("agent", file, 500), pods.start_job("holder")
+    until(
+        "the job has the seat, and the agent has reported",
+        60,
+        lambda: (site.home / "holder.started").exists() and pods.counted() == 1_000,
+    )
+    waiter = pods.start_job("waiter")
+    first = pods.logins("agents")
+
+    # With a new signing key, the old tokens stop working at once, so that the test need not wait for them to expire.
+    pods.api.daemon.kill()
+    pods.api.daemon = pods.api.start_with_new_key()
+    for account, audience in [("quartermaster", None), ("agent", AUDIENCE), ("job", AUDIENCE)]:
+        pods.api.project(account, audience)
+    time.sleep(65)
+    append(file, 234)
+    until("after its login has expired, the agent reports with the rotated token", 120, lambda: pods.counted() == 1_234)
+    expect(first and not first & pods.logins("agents"), "its first login is gone")
+    administer(pods.cluster, "oidc check")
+    answer = pods.cluster.members[0].ask("POST", "login/oidc", {"id_token": old.strip()})
+    expect(answer.status == 401, f"the old token is refused with {answer.status}")
+
+    expect(holder.process.poll() is None and not (site.home / "waiter.started").exists(), "the job still holds its seat")
+    for name, job in [("holder", holder), ("waiter", waiter)]:
+        (site.home / f"{name}.end").touch()
+        expect(job.process.wait(60) == 0 and (site.home / f"{name}.started").exists(), f"the {name} runs to its end")
+    expect(agent.stop() == 0, "the agent stops cleanly")
+    written = json.dumps(items(pods.cluster, "journal?limit=1000")) + "".join(
+        log.read_text(encoding="utf-8") for log in site.home.glob("*.log")
+    )
+    expect(old.split(".")[2].strip() not in written, "the ID token is in no log and not in the journal")
+
+
+def check_crowd(site: Site) -> None:
+    pods, file, agents = Pods(site), site.home / "app.txt", site.agents
+    pods.api.project("agent")
+    pods.api.daemon.kill()
+    append(file, 10)
+    began = time.monotonic()
+    running = []
+    for number in range(agents):
+        running.append(pods.start_agent(f"agent-{number}", file, 30_000))
+        if len(running) % 100 == 0 or len(running) == agents:
+            local.wait_for("the agents report", 300, lambda: (pods.counted() == 10 * len(running), "some have not"))
+    first = pods.logins("agents")
+    say(f"{agents} agents have started and reported in {time.monotonic() - began:.0f} s, while the API server is down")
+    append(file, 7)
+    until("each has reported again", 600, lambda: pods.counted() == 17 * agents)
+    expect(len(first) == agents and pods.logins("agents") == first, f"they still have their first {len(first)} logins")
+    expect(all(agent.process.poll() is None for agent in running), "all are running")
