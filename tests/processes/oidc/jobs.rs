@@ -102,7 +102,7 @@ fn invalid_tokens_are_rejected_and_no_token_is_stored_or_logged() {
         contains(&answer.json().to_string(), expected);
         assert!(!answer.json().to_string().contains("project_id"), "rules are not revealed: {answer:?}");
     }
-    let records = || cluster.get(0, "/api/v1/journal?kind=sign_in")["items"].clone();
+    let records = || cluster.get(0, "/api/v1/journal?kind=sign_in")["records"].clone();
     assert_eq!(records(), json!([]), "strangers cannot write to the journal");
     let reads = provider.served().requests.iter().filter(|request| !request.contains("/.well-known/")).count();
     assert!(reads <= 2, "unknown keys caused {reads} requests");
@@ -196,8 +196,9 @@ fn commands_sign_in_with_a_file_and_sign_out_at_their_end() {
 }
 
 #[test]
-fn two_thousand_clients_share_a_user_and_sign_in_again_with_a_rotated_file() {
-    const CLIENTS: usize = 2_000;
+fn many_clients_share_a_user_and_sign_in_again_with_a_rotated_file() {
+    // More than a user can have of other tokens. `scripts/soak oidc` runs 2,000 agents.
+    const CLIENTS: usize = 1_050;
     let provider = Provider::start(Key::ec());
     let cluster = trusting(&provider);
     let anonymous = Client::new(ClientConfig::new([cluster.nodes[0].url()])).expect("a client");
