@@ -230,6 +230,7 @@ impl Command {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::Rollout(_)
                 )
                 | Command::Logout
                 | Command::Context(_)
@@ -262,6 +263,7 @@ impl Command {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::Rollout(_)
                 )
                 | Command::Backup(Backup::Inspect { .. } | Backup::Verify { .. })
                 | Command::License(License::Keygen { .. } | License::Sign { .. } | License::Inspect { .. })
