@@ -1,5 +1,6 @@
 //! The names of events in the golden files.
 
+use quartermaster_core::domain::account::oidc::OidcEvent;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::job::JobEvent;
@@ -68,7 +69,17 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::DaySettled { .. } => "DaySettled",
         Event::UserBound { .. } => "UserBound",
         Event::RefusalsCounted(_) => "RefusalsCounted",
+        Event::Oidc(event) => oidc_name(event),
         Event::Source(event) => source_name(event),
+    }
+}
+
+const fn oidc_name(event: &OidcEvent) -> &'static str {
+    match event {
+        OidcEvent::TrustSet { .. } => "TrustSet",
+        OidcEvent::LinksSet { .. } => "LinksSet",
+        OidcEvent::PersonSet { .. } => "PersonSet",
+        OidcEvent::SignedIn { .. } => "SignedIn",
     }
 }
 

@@ -9,11 +9,13 @@ mod node_file;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use network::Network;
 pub use node_file::NodeFile;
+use quartermaster_api::auth::oidc::{self, ProviderSettings};
 pub use quartermaster_console::Manual;
 pub use quartermaster_types::LogFormat;
 use quartermaster_types::text;
@@ -25,6 +27,8 @@ const DEFAULT_LOG: &str = "info,openraft=error";
 const MAX_CONFIG_BYTES: usize = 1 << 20;
 /// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
 const MIN_HEARTBEAT_MS: u64 = 10;
+/// The values that a cluster accepts for its retention in bytes.
+const RETENTION_BYTES: RangeInclusive<u64> = (64 << 20)..=(1 << 50);
 
 /// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -106,6 +110,10 @@ pub struct Settings {
     #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub drop_when_full: Option<bool>,
+    /// Retention, in bytes, of a cluster that this node creates from its prepared file; an existing cluster keeps its
+    /// own [default: 64GB]
+    #[arg(long, env = "QUARTERMASTER_INITIAL_RETENTION_BYTES", value_name = "BYTES")]
+    pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections [default: 4096]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
@@ -145,6 +153,9 @@ pub struct Settings {
     /// Format of log lines [default: auto]
     #[arg(long, env = "QUARTERMASTER_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
+    /// The OpenID Connect providers. Only the file can set them.
+    #[arg(skip)]
+    pub oidc: Option<Vec<ProviderSettings>>,
 }
 
 /// A node's complete configuration, with defaults filled in.
@@ -176,6 +187,8 @@ pub struct NodeConfig {
     pub backup_folder: Option<PathBuf>,
     /// Whether the oldest usage records are dropped early when the disk is nearly full.
     pub drop_when_full: bool,
+    /// The retention of a cluster that this node creates from its prepared file.
+    pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections.
     pub connections: usize,
     /// Maximum number of API connections from one address.
@@ -198,6 +211,8 @@ pub struct NodeConfig {
     pub log: String,
     /// Format of log lines.
     pub log_format: LogFormat,
+    /// The OpenID Connect providers.
+    pub oidc: Vec<ProviderSettings>,
     /// The manual that the console serves. The binary provides it; it is not a setting.
     pub manual: Manual,
 }
@@ -233,7 +248,7 @@ impl Settings {
     #[must_use]
     pub fn names() -> Vec<String> {
         let command = <Settings as clap::Args>::augment_args(clap::Command::new("settings"));
-        command.get_arguments().map(|argument| argument.get_id().to_string()).collect()
+        command.get_arguments().map(|argument| argument.get_id().to_string()).chain(["oidc".to_owned()]).collect()
     }
 
     /// Merges two sources: these settings take precedence over those in `under`.
@@ -253,6 +268,7 @@ impl Settings {
             license_folder: self.license_folder.or(under.license_folder),
             backup_folder: self.backup_folder.or(under.backup_folder),
             drop_when_full: self.drop_when_full.or(under.drop_when_full),
+            initial_retention_bytes: self.initial_retention_bytes.or(under.initial_retention_bytes),
             connections: self.connections.or(under.connections),
             connections_per_address: self.connections_per_address.or(under.connections_per_address),
             trusted_proxy: self.trusted_proxy.or(under.trusted_proxy),
@@ -265,6 +281,7 @@ impl Settings {
             drain_timeout_ms: self.drain_timeout_ms.or(under.drain_timeout_ms),
             log: self.log.or(under.log),
             log_format: self.log_format.or(under.log_format),
+            oidc: self.oidc.or(under.oidc),
         }
     }
 
@@ -292,6 +309,7 @@ impl Settings {
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
             drop_when_full: self.drop_when_full.unwrap_or(true),
+            initial_retention_bytes: self.initial_retention_bytes,
             connections: self.connections.unwrap_or(4_096),
             connections_per_address: self.connections_per_address.unwrap_or(1_024),
             trusted_proxy: self.trusted_proxy.unwrap_or_default(),
@@ -303,6 +321,7 @@ impl Settings {
             drain_timeout: ms(self.drain_timeout_ms, 10_000),
             log: self.log.unwrap_or_else(|| DEFAULT_LOG.to_owned()),
             log_format: self.log_format.unwrap_or_default(),
+            oidc: self.oidc.unwrap_or_default(),
             manual: Manual::default(),
         };
         config.check()?;
@@ -357,7 +376,12 @@ impl NodeConfig {
                 max.as_millis()
             )));
         }
+        if self.initial_retention_bytes.is_some_and(|bytes| !RETENTION_BYTES.contains(&bytes)) {
+            let (min, max) = RETENTION_BYTES.into_inner();
+            return Err(invalid(format!("initial_retention_bytes must be between {min} and {max}")));
+        }
         folders::check(self)?;
+        oidc::check(&self.oidc).map_err(invalid)?;
         if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
             return Err(invalid("connections, connections_per_address and request_timeout_ms must be at least 1"));
         }
@@ -451,6 +475,14 @@ mod tests {
                 ..Settings::default()
             };
             assert!(settings.decide("/d".into()).is_err());
+        }
+    }
+
+    #[test]
+    fn an_initial_retention_that_the_cluster_would_refuse_is_rejected() {
+        for (bytes, is_valid) in [(0, false), ((64 << 20) - 1, false), (64 << 20, true), ((1 << 50) + 1, false)] {
+            let settings = Settings { initial_retention_bytes: Some(bytes), ..Settings::default() };
+            assert_eq!(settings.decide("/d".into()).is_ok(), is_valid, "{bytes}");
         }
     }
 
