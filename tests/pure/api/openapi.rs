@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than
 /// the transcripts begin with: `unlockUser` answers like `getUser`, `savedBackup` without a body. A backup needs files, a
-/// signature a key. The last is the document itself.
-const UNSEEN: [&str; 13] = [
+/// signature a key, and `loginWithIdToken` a provider; it responds like `login`. The last is the document itself.
+const UNSEEN: [&str; 14] = [
     "promote",
     "removeMember",
     "transferLeader",
@@ -24,6 +24,7 @@ const UNSEEN: [&str; 13] = [
     "signPosition",
     "proveSession",
     "trueUpReport",
+    "loginWithIdToken",
     "openapi",
 ];
 
