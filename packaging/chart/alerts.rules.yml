@@ -459,3 +459,18 @@ groups:
             expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
           description: Switch the program to a new token, then revoke this one.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#tokenexpiressoon'
+      - alert: OidcProviderDown
+        expr: count by (job, cluster, namespace, service, provider) (quartermaster_oidc_provider_up == 0)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} of the nodes cannot read the keys of OpenID Connect provider {{ $labels.provider }}"
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#oidcproviderdown'
+      # The settings differ briefly during a rolling restart.
+      - alert: OidcSettingsDiffer
+        expr: count by (job, cluster, namespace, service) (group by (job, cluster, namespace, service, hash) (quartermaster_oidc_settings_info)) > 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The nodes have {{ $value }} different sets of OpenID Connect settings
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#oidcsettingsdiffer'

@@ -17,6 +17,23 @@ tlsSecret: ""
 settings:
   # A stopping node keeps serving for this long, so that the Service has time to remove it.
   shutdown_delay_ms: 5000
+  # OpenID Connect providers; see docs/oidc.md. The audience is any name for this cluster, such as its URL.
+  # oidc:
+  #   - { name: gitlab, issuer: "https://gitlab.com", audience: "https://quartermaster.example" }
+  #   - { name: github, issuer: "https://token.actions.githubusercontent.com", audience: "https://quartermaster.example" }
+  #   # Pods in this Kubernetes cluster. Naming these files makes the chart mount the nodes' service account token.
+  #   - name: kubernetes
+  #     issuer: https://kubernetes.default.svc.cluster.local
+  #     audience: https://quartermaster.example
+  #     keys_url: https://kubernetes.default.svc/openid/v1/jwks
+  #     ca: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
+  #     token_file: /var/run/secrets/kubernetes.io/serviceaccount/token
+  #   # People. Mount the Secret with extraVolumes and extraVolumeMounts.
+  #   - name: corp
+  #     issuer: https://login.example/realms/corp
+  #     client_id: quartermaster
+  #     client_secret_file: /oidc/client-secret
+  #     redirect: https://quartermaster.example/ui/oidc/callback
 
 storage:
   # A new cluster limits its retention to fit this size. 75Gi holds the full default retention.
@@ -73,7 +90,7 @@ affinity: {}
 # If empty, the nodes are spread across different zones where possible. `labelSelector` defaults to the nodes' labels.
 topologySpreadConstraints: []
 podAnnotations: {}
-# An existing service account for the nodes. They do not use the Kubernetes API.
+# An existing service account for the nodes. It needs no permissions.
 serviceAccountName: ""
 extraEnv: []
 

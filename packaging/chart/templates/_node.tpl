@@ -13,7 +13,8 @@ spec:
   {{- with .Values.serviceAccountName }}
   serviceAccountName: {{ quote . }}
   {{- end }}
-  automountServiceAccountToken: false
+  {{- /* Only an OpenID Connect provider whose keys are read from the API server needs the token. */}}
+  automountServiceAccountToken: {{ contains "/run/secrets/kubernetes.io/serviceaccount/" $config }}
   terminationGracePeriodSeconds: 60
   affinity:
     {{- if .Values.affinity }}

@@ -25,6 +25,7 @@ INVALID = {
     "settings.connections=0": "connections",
     "settings.metrics_listen=[::]:9000": "metrics_listen",
     "settings.trusted_proxy={proxy.example}": "trusted_proxy",
+    "settings.oidc[0].name=ci": "issuer",
     "storage.size=10GB": "size",
     "storage.class=fast": "class",
     "replicas=-1": "replicas",
@@ -73,6 +74,23 @@ def check_settings(chart: Path) -> None:
         expect(done.returncode and message in done.stderr, f"{value} is rejected: {done.stderr}")
 
 
+def check_providers(chart: Path, binary: Path) -> None:
+    """Renders the commented examples in values.yaml, and has the binary validate them."""
+    [example] = re.findall(r"  # oidc:\n(?:  #  .*\n)+", (chart / "values.yaml").read_text(encoding="utf-8"))
+    values, config = chart.with_name("oidc.yaml"), chart.with_name("oidc.toml")
+    values.write_text("settings:\n" + re.sub(r"(?m)^  # ", "  ", example), encoding="utf-8")
+    manifests, mounts = render(chart, "-f", values), "automountServiceAccountToken: true"
+    expect(manifests.count(mounts) == render(chart).count(mounts) + 1, "the nodes get a token only if a provider needs it")
+    [text] = re.findall(r"quartermaster/config: \|\n(.*)", manifests)
+    expect(len(parse_toml(text)["oidc"]) == 4, f"all providers are rendered: {text}")
+    # `connections` is validated after the providers. The invalid value keeps the node from starting and contacting them.
+    serve = [str(binary), "serve", "--config", str(config), "--dev", "--connections", "0"]
+    for settings_text, message in ((text, "must be at least 1"), (text.replace('"github"', '"gitlab"'), "same name")):
+        config.write_text(settings_text, encoding="utf-8")
+        done = subprocess.run(serve, capture_output=True, text=True, check=False, timeout=60)
+        expect(message in done.stderr, f"the binary validates the providers: {done.stderr}")
+
+
 def check_templates(chart: Path) -> None:
     run("helm", "lint", "--strict", chart)
     default = render(chart)
@@ -113,6 +131,7 @@ def main() -> None:
         with tempfile.TemporaryDirectory() as folder:
             chart = Path(shutil.copytree(CHART, Path(folder, "chart"), symlinks=True))
             check_settings(chart)
+            check_providers(chart, options.binary.resolve())
             check_templates(chart)
 
 
