@@ -60,9 +60,9 @@ class ApiServer:
 
 
 class Pods:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, nodes: int = 3) -> None:
         self.site, self.api = site, ApiServer(site)
-        self.cluster: Cluster[Member] = site.cluster()
+        self.cluster: Cluster[Member] = site.cluster(nodes)
         keys = {"keys_url": f"{self.api.url}/openid/v1/jwks", "ca": self.api.ca}
         own = self.api.project("quartermaster", audience=None)
         site.configure(self.cluster, name="kubernetes", issuer=ISSUER, audience=AUDIENCE, token_file=own, **keys)
@@ -151,7 +151,7 @@ def check_rotation(site: Site) -> None:
 
 
 def check_crowd(site: Site) -> None:
-    pods, file, agents = Pods(site), site.home / "app.txt", site.agents
+    pods, file, agents = Pods(site, nodes=1), site.home / "app.txt", site.agents
     pods.api.project("agent")
     pods.api.daemon.kill()
     append(file, 10)

@@ -23,12 +23,12 @@ class Site:
         self.stack.callback(daemon.kill)
         return daemon
 
-    def cluster(self) -> Cluster[Member]:
-        """Forms three nodes without providers."""
+    def cluster(self, size: int = 3) -> Cluster[Member]:
+        """Forms a cluster without providers."""
         (self.home / "node.toml").touch()
         cluster = Cluster(Member, self.binary, self.home, ["--config", self.home / "node.toml"])
         self.stack.callback(cluster.close)
-        cluster.form(3)
+        cluster.form(size)
         return cluster
 
     def configure(self, cluster: Cluster[Member], **provider: object) -> None:
