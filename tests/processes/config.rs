@@ -107,7 +107,7 @@ fn configuration(dice: Vec<u64>) -> Value {
     let prefixed = |kind: &str, names: &[String]| names.iter().map(|name| format!("{kind}:{name}")).collect::<Vec<_>>();
     let principals = [prefixed("group", &groups), prefixed("user", &users)].concat();
     let mut all = json!({"roles": {}, "user_groups": {}, "pools": {}});
-    all["users"]["admin"] = json!({"roles": ["admin"], "disabled": false, "slave": "", "source": ""});
+    all["users"]["admin"] = json!({"roles": ["admin"], "disabled": false, "slave": "", "source": "", "trust": []});
     for role in &roles {
         let rights = [of(&["edit_pools".to_owned()]), vec!["view".to_owned()]].concat();
         all["roles"][role] = json!({ "rights": rights });
@@ -116,9 +116,10 @@ fn configuration(dice: Vec<u64>) -> Value {
         let slave = of(&["s1".to_owned()]).concat();
         all["users"][user] = json!({"roles": of(&roles), "disabled": of(&users).is_empty(), "slave": slave});
         all["users"][user]["source"] = json!(if slave.is_empty() { "lm" } else { "" });
+        all["users"][user]["trust"] = json!([]);
     }
     for group in &groups {
-        all["user_groups"][group] = json!({"roles": of(&roles), "members": of(&users)});
+        all["user_groups"][group] = json!({"roles": of(&roles), "members": of(&users), "links": []});
     }
     let (allow, deny, reserved) = (of(&principals), of(&principals), of(&principals));
     let reserve: Map<_, _> = reserved.iter().map(|whom| (whom.clone(), json!(SEATS / reserved.len() as u64))).collect();
