@@ -341,7 +341,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 6] {
+fn batches() -> [(&'static str, Vec<u8>); 7] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
