@@ -12,7 +12,7 @@ pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Basic commands", &["login", "logout", "whoami", "context", "status", "message"]),
     ("License commands", &["license", "key", "group", "seat", "source", "renewals"]),
     ("Usage commands", &["usage", "statement", "pool", "stack", "slave", "agent"]),
-    ("Access commands", &["user", "user-group", "role", "token"]),
+    ("Access commands", &["user", "user-group", "role", "token", "oidc"]),
     ("Cluster commands", &["serve", "cluster", "settings", "config", "backup", "health"]),
     ("Audit commands", &["journal", "report"]),
     ("Other commands", &["completion", "man", "version", "help"]),

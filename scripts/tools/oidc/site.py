@@ -26,7 +26,9 @@ class Site:
     def cluster(self, size: int = 3) -> Cluster[Member]:
         """Forms a cluster without providers."""
         (self.home / "node.toml").touch()
-        cluster = Cluster(Member, self.binary, self.home, ["--config", self.home / "node.toml"])
+        # All agents connect from the same address here.
+        options = ["--config", self.home / "node.toml", "--connections-per-address", 4_096]
+        cluster = Cluster(Member, self.binary, self.home, options)
         self.stack.callback(cluster.close)
         cluster.form(size)
         return cluster
@@ -47,7 +49,13 @@ def administer(cluster: Cluster[Member], line: str) -> str:
 
 
 def items(cluster: Cluster[Member], path: str) -> list[Any]:
-    return list(cluster.members[0].ask("GET", path).json()["records" if path.startswith("journal") else "items"])
+    """Retries, because a node that has to share two cores with a hundred starting agents is briefly unavailable."""
+
+    def attempt() -> tuple[Any, str]:
+        answer = cluster.members[0].ask("GET", path)
+        return answer.status == 200 and answer.json(), answer.text
+
+    return list(local.wait_for(f"GET {path} succeeds", 60, attempt)["records" if path.startswith("journal") else "items"])
 
 
 def expect(holds: object, what: str) -> None:
