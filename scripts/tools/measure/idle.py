@@ -13,8 +13,9 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from measure.disks import Disk
 from nodes import Problem, local
+
+from measure.disks import Disk
 
 NODES = 3
 SECTOR_BYTES = 512

@@ -2,6 +2,7 @@
 
 import json
 import secrets
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -13,6 +14,7 @@ from oidc.site import Site, administer, expect, items, until
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 AUDIENCE = "https://quartermaster.example"
+CROWD_BATCH = 100
 
 
 class ApiServer:
@@ -150,20 +152,31 @@ def check_rotation(site: Site) -> None:
     expect(old.split(".")[2].strip() not in written, "the ID token is in no log and not in the journal")
 
 
+def pause_when_counted(pods: Pods, batch: list[Daemon], total: int) -> None:
+    local.wait_for("the agents report", 300, lambda: (pods.counted() == total, "some have not"))
+    for agent in batch:
+        agent.process.send_signal(signal.SIGSTOP)
+
+
 def check_crowd(site: Site) -> None:
     pods, file, agents = Pods(site, nodes=1), site.home / "app.txt", site.agents
     pods.api.project("agent")
     pods.api.daemon.kill()
     append(file, 10)
-    began = time.monotonic()
-    running = []
-    for number in range(agents):
-        running.append(pods.start_agent(f"agent-{number}", file, 30_000))
-        if len(running) % 100 == 0 or len(running) == agents:
-            local.wait_for("the agents report", 300, lambda: (pods.counted() == 10 * len(running), "some have not"))
+    # Only one batch runs at a time, because 2,000 running agents would starve the node on a small machine.
+    running: list[Daemon] = []
+    for start in range(0, agents, CROWD_BATCH):
+        numbers = range(start, min(start + CROWD_BATCH, agents))
+        running += [pods.start_agent(f"agent-{number}", file, 30_000) for number in numbers]
+        pause_when_counted(pods, running[start:], 10 * len(running))
     first = pods.logins("agents")
-    say(f"{agents} agents have started and reported in {time.monotonic() - began:.0f} s, while the API server is down")
+    say(f"{agents} agents have signed in and reported, while the API server is down")
     append(file, 7)
-    until("each has reported again", 600, lambda: pods.counted() == 17 * agents)
+    for start in range(0, agents, CROWD_BATCH):
+        batch = running[start : start + CROWD_BATCH]
+        for agent in batch:
+            agent.process.send_signal(signal.SIGCONT)
+        pause_when_counted(pods, batch, 10 * agents + 7 * (start + len(batch)))
+    say("each has reported again")
     expect(len(first) == agents and pods.logins("agents") == first, f"they still have their first {len(first)} logins")
-    expect(all(agent.process.poll() is None for agent in running), "all are running")
+    expect(all(agent.process.poll() is None for agent in running), "none has exited")
