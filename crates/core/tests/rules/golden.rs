@@ -250,11 +250,8 @@ fn seat_events() -> Vec<Event> {
         created: Moment(1),
         expires: Moment(2),
     };
-    let put = Event::TokenPut { token };
-    [license, put]
-        .into_iter()
-        .chain(events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat))
-        .collect()
+    let seats = events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat);
+    [license, Event::TokenPut { token }].into_iter().chain(seats).collect()
 }
 
 /// A license with one of each term that is no meter, and of the last format and grant.
