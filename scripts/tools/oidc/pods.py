@@ -1,5 +1,6 @@
 """`seat run` and agents sign in with service account tokens from Kubernetes' API server."""
 
+import ctypes
 import json
 import secrets
 import signal
@@ -15,6 +16,8 @@ from oidc.site import Site, administer, expect, items, until
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 AUDIENCE = "https://quartermaster.example"
 CROWD_BATCH = 100
+# From linux/prctl.h.
+PR_SET_THP_DISABLE = 41
 
 
 class ApiServer:
@@ -163,6 +166,8 @@ def check_crowd(site: Site) -> None:
     pods.api.project("agent")
     pods.api.daemon.kill()
     append(file, 10)
+    # Child processes inherit this. Without huge pages, an agent takes 7 MB of memory instead of 15.
+    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0)
     # Only one batch runs at a time, because 2,000 running agents would starve the node on a small machine.
     running: list[Daemon] = []
     for start in range(0, agents, CROWD_BATCH):
