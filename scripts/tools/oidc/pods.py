@@ -163,6 +163,7 @@ def pause_when_counted(pods: Pods, batch: list[Daemon], total: int) -> None:
 
 def check_crowd(site: Site) -> None:
     pods, file, agents = Pods(site, nodes=1), site.home / "app.txt", site.agents
+    administer(pods.cluster, "settings set --report-interval 5s")
     pods.api.project("agent")
     pods.api.daemon.kill()
     append(file, 10)
