@@ -54,7 +54,7 @@ def arguments():
     parser.add_argument("--quick", action="store_true", help="one round of short goes")
     parser.add_argument("--tls", action="store_true", help="TLS on every connection of both, instead of none")
     parser.add_argument("--delay", type=float, default=0, metavar="MS", help="a round trip between the nodes of both, by a proxy")
-    parser.add_argument("--etcd", default="etcd", metavar="BINARY", help="another etcd than the installed one")
+    parser.add_argument("--etcd", default="etcd", metavar="BINARY", help="another etcd than the downloaded one")
     parser.add_argument("--old", metavar="BINARY", help="compare with another build of ours instead of etcd")
     parser.add_argument("--rounds", type=int, help="how often everything is measured (default: 3; quick: 1)")
     parser.add_argument("--seconds", type=float, help="that each go is measured (default: 2; quick: 1)")
