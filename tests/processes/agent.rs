@@ -266,3 +266,15 @@ fn an_agent_fails_over_when_its_configured_node_is_gone() {
     let (code, log) = agent.once();
     assert_eq!((code, cluster.used(POOL)), (Some(0), agent.written), "{log}");
 }
+
+#[test]
+fn an_unreadable_password_file_is_reported_as_one_error() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    let password = cluster.path("agent.password");
+    fs::remove_file(&password).expect("removed");
+    agent.append("a.log", 500);
+    let (code, log) = agent.once();
+    assert_eq!(code, Some(2), "{log}");
+    assert!(log.contains(&format!("error: {}: ", password.display())) && !log.contains("error: error:"), "{log}");
+}

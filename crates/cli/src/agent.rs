@@ -146,7 +146,7 @@ impl Run {
         let signed_in = options.clone();
         let connect = move || -> Result<Client, ClientError> {
             options.ca.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
-            options.connect().map_err(|failure| ClientError::Config(failure.to_string().trim().to_owned()))
+            options.connect().map_err(|failure| ClientError::Config(failure.into_line()))
         };
         let agent = Agent::open(config, connect)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

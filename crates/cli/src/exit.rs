@@ -159,6 +159,14 @@ impl Failure {
         self.cause = None;
         self
     }
+
+    /// Returns the message and the hint without the `error:` prefix, for use inside another error or a log line.
+    pub(super) fn into_line(self) -> String {
+        match self.hint {
+            Some(hint) => format!("{}; {hint}", self.message),
+            None => self.message,
+        }
+    }
 }
 
 impl fmt::Display for Failure {
