@@ -224,4 +224,5 @@ fn an_agent_that_only_watches_files_says_that_its_pool_is_over() {
     let status = agent.status("table");
     let row: Vec<&str> = status.lines().last().expect("a table").split_whitespace().collect();
     assert_eq!(row[..6], ["web", "over", "2", "KB", "1", "KB"], "{status}");
+    assert_eq!(row[8..], ["UTC"], "the reset time is a date, a time and a zone: {status}");
 }

@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::print::{self, Field, Kind};
 use super::{Context, Failure};
-use crate::warnings;
+use crate::{times, warnings};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -122,6 +122,7 @@ impl AgentCommand {
                 let status = serde_json::to_value(quartermaster_agent::status(&state_dir)?);
                 let status = status.map_err(|error| Failure::failed(error.to_string()))?;
                 if context.out.is_table() {
+                    times::enable();
                     context.out.text(&describe(&status))
                 } else {
                     context.out.one(&status, &STATUS)
