@@ -378,7 +378,8 @@ def dns_clients(trial: Trial) -> None:
         agent = run(cluster.binary, ["agent", "--config", settings, "--watch", watched, "--sourcetype", "log", "--once"])
         trial.expect(agent.returncode == 0, f"it exits with {agent.returncode} after {trial.elapsed():.1f} s")
     states = [source["state"] for source in rest[0].ask("GET", "sources").json()["items"]]
-    trial.expect(states == ["ok"], f"the cluster knows sources that are {states}")
+    # The source is this cluster, which has no license. One that could not be read would be `failing`.
+    trial.expect(states == ["unlicensed"], f"the cluster knows sources that are {states}")
     slaves = [slave["used_bytes"] for slave in rest[0].ask("GET", "slaves").json()["items"]]
     trial.expect(len("a line\n") in slaves, f"its slaves have used {slaves} bytes")
 
