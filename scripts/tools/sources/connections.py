@@ -203,3 +203,5 @@ if __name__ == "__main__":
             check(program)
         except Problem as problem:
             raise SystemExit(f"error: {problem}") from None
+    # A normal exit runs OpenSSL's cleanup, which corrupts the heap if one of the servers' threads is still running.
+    os._exit(0)
