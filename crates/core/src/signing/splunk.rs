@@ -90,10 +90,11 @@ impl Envelope {
         check_element(payload, "payload", &[])?;
         let key = signature.attribute("key").filter(|key| key.chars().count() <= MAX_NAME_CHARS);
         let key = key.ok_or_else(|| unreadable("<signature> has no valid `key` attribute"))?;
-        let signature = content(signature)?.trim();
-        // A form that does not encode plus signs turns them into spaces.
+        let untrimmed = content(signature)?;
+        let signature = untrimmed.trim();
+        // A form that does not encode plus signs turns them into spaces, even at the start of the signature.
         let decoded = STANDARD.decode(signature).or_else(|error| {
-            let repaired = [squeezed(signature), signature.replace(' ', "+")];
+            let repaired = [squeezed(signature), signature.replace(' ', "+"), untrimmed.replace(' ', "+")];
             let mut decoded = repaired.iter().filter_map(|text| STANDARD.decode(text).ok());
             decoded.find(|bytes| bytes.len() == SIGNATURE_BYTES).ok_or(error)
         });

@@ -132,7 +132,10 @@ fn a_license_of_any_format_survives_mail_forms_and_editors() {
 #[test]
 fn a_splunk_license_survives_another_layout_and_a_form() {
     let issuer = Issuer::new();
-    let text = issuer.sign(Format::Splunk, CLAIMS[1].1);
+    // One signature in 64 starts with a plus sign, which a form turns into a leading space.
+    let mut texts =
+        (0..10_000).map(|n| issuer.sign(Format::Splunk, &CLAIMS[1].1.replace("Corp", &format!("Corp {n}"))));
+    let text = texts.find(|text| text.contains("\">+")).expect("a signature that starts with a plus sign");
     let signed = read_license(&text, &issuer.trusted).expect("the license as it was signed");
     let (head, rest) = text.split_once("<signature").expect("a signature");
     for changed in [
