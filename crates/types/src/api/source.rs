@@ -200,17 +200,21 @@ pub struct SourceDay {
 }
 
 /// Formats an amount in a meter's unit for display.
-///
-/// ```
-/// use quartermaster_types::api::amount_text;
-///
-/// assert_eq!([0, 1, 2].map(|amount| amount_text(amount, "seats")), ["0 seats", "1 seat", "2 seats"]);
-/// ```
 #[must_use]
 pub fn amount_text(amount: u64, unit: &str) -> String {
     match (amount, unit) {
         (_, "bytes") => crate::quantity::human(amount),
         (1, "seats" | "nodes" | "shards" | "resource units") => format!("1 {}", unit.trim_end_matches('s')),
         _ => format!("{amount} {unit}").trim_end().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::amount_text;
+
+    #[test]
+    fn an_amount_of_one_has_a_singular_unit() {
+        assert_eq!([0, 1, 2].map(|amount| amount_text(amount, "seats")), ["0 seats", "1 seat", "2 seats"]);
     }
 }
