@@ -202,9 +202,9 @@ pub struct SourceDay {
 /// Formats an amount in a meter's unit for display.
 #[must_use]
 pub fn amount_text(amount: u64, unit: &str) -> String {
-    match (amount, unit) {
-        (_, "bytes") => crate::quantity::human(amount),
-        (1, "seats" | "nodes" | "shards" | "resource units") => format!("1 {}", unit.trim_end_matches('s')),
+    match unit {
+        "bytes" => crate::quantity::human(amount),
+        "seats" | "nodes" | "shards" | "resource units" => crate::quantity::counted(amount, unit.trim_end_matches('s')),
         _ => format!("{amount} {unit}").trim_end().to_owned(),
     }
 }
