@@ -61,12 +61,15 @@ impl PeerRequests {
             return PeerReply::Busy;
         }
         match leadership::read_index(&self.shared, Some((from, follows))).await {
-            Some(log_index) => PeerReply::ReadIndex { log_index },
+            Some(log_index) => {
+                self.shared.peers.send_commit_now(from);
+                PeerReply::ReadIndex { log_index }
+            }
             None => self.not_leader(),
         }
     }
 
-    async fn propose(&self, intents: Vec<bytes::Bytes>) -> PeerReply {
+    async fn propose(&self, from: u64, intents: Vec<bytes::Bytes>) -> PeerReply {
         if !self.shared.leads() {
             return self.not_leader();
         }
@@ -75,7 +78,10 @@ impl PeerRequests {
             self.shared.counters.forwarded();
         }
         match self.shared.proposals.forwarded(intents).await {
-            Some(Attempt::Committed) => PeerReply::Proposed,
+            Some(Attempt::Committed) => {
+                self.shared.peers.send_commit_now(from);
+                PeerReply::Proposed
+            }
             Some(Attempt::NotProposed) => self.not_leader(),
             Some(Attempt::Unclear) => PeerReply::Unclear,
             None => PeerReply::Busy,
@@ -173,7 +179,7 @@ impl RequestHandler for PeerRequests {
 
     async fn call(&self, from: u64, call: PeerCall) -> PeerReply {
         match call {
-            PeerCall::Propose { intents } => self.propose(intents).await,
+            PeerCall::Propose { intents } => self.propose(from, intents).await,
             PeerCall::ReadIndex { followed_leader } => self.read_index(from, followed_leader).await,
             PeerCall::Join { node, secret, member } if node == from => {
                 members::join(&self.shared, node, secret, member).await

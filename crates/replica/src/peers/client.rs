@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use super::calls::{Job, as_reply};
@@ -156,6 +156,8 @@ pub(crate) struct Peer {
     pub(super) snapshot_error: Mutex<Option<String>>,
     /// The peer's liveness, as indicated by its incoming connections.
     pub(super) presence: watch::Sender<Presence>,
+    /// Notified when the peer is waiting for the latest commit index.
+    pub(super) awaits_commit: Arc<Notify>,
     history: Arc<HistoryCheck>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
@@ -330,6 +332,13 @@ impl Peers {
         self.inner.heartbeats.send_replace(());
     }
 
+    /// Sends the latest commit index to `node` without waiting for more entries, because a request there depends on it.
+    pub(crate) fn send_commit_now(&self, node: u64) {
+        if let Some(peer) = self.get(node) {
+            peer.awaits_commit.notify_one();
+        }
+    }
+
     /// Subscribes to calls of [`Peers::repeat_heartbeats`].
     pub(super) fn heartbeats(&self) -> watch::Receiver<()> {
         self.inner.heartbeats.subscribe()
@@ -375,6 +384,7 @@ impl Peer {
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
             history,
+            awaits_commit: Arc::default(),
             pause: Mutex::default(),
             count: Arc::default(),
             failures: AtomicU64::new(0),

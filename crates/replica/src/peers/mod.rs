@@ -9,6 +9,7 @@ pub(crate) mod raft_network;
 mod append;
 mod calls;
 pub(crate) mod client;
+mod commit_notices;
 mod connect;
 mod connection_limit;
 pub(crate) mod framing;

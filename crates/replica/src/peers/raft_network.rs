@@ -20,7 +20,7 @@ use super::messages::{
     TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use super::snapshot_retry::Retries;
-use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT};
+use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT, commit_notices};
 use crate::types::{Member, SnapshotFiles, TypeConfig};
 
 /// Initial backoff after openraft fails to reach a peer. It doubles each time.
@@ -166,6 +166,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                 let session = self.appender.session(repeated).await.map_err(unreachable)?;
                 return Ok(session.take(1).map_err(broken).boxed());
             }
+            let input = commit_notices::coalesce(input, Arc::clone(&self.peer.awaits_commit)).boxed();
             Ok(self.appender.session(input).await.map_err(unreachable)?.map_err(broken).boxed())
         })
     }
