@@ -169,7 +169,11 @@ pub struct Preview {
 
 /// Decides a command against the latest state without proposing it.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
-    let before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    let mut before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    // A view may lag by a second, but a real write would accept a license that has only just become valid.
+    if let Some(now) = cx.replica.now() {
+        before = before.exactly_at(now);
+    }
     let reply = check_outcome(before.preview(actor, command))?;
     let starts = outlook::later_start(&before.state, &reply.view.state);
     head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));

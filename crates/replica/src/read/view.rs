@@ -33,10 +33,13 @@ impl View {
     /// Advances the view's time to `now`. In an idle cluster the last record is old, but silent slaves and expired
     /// licenses must still be reported as of the current time.
     pub(crate) fn at(self, now: Moment) -> View {
-        if now <= self.state.now.plus_ms(MAX_LAG_MS) {
-            return self;
-        }
-        let state = State { now, ..State::clone(&self.state) };
+        if now <= self.state.now.plus_ms(MAX_LAG_MS) { self } else { self.exactly_at(now) }
+    }
+
+    /// Advances the view's time to `now` without tolerating any lag. The time never goes backward.
+    #[must_use]
+    pub fn exactly_at(self, now: Moment) -> View {
+        let state = State { now: now.max(self.state.now), ..State::clone(&self.state) };
         View { state: Arc::new(state), ..self }
     }
 
@@ -84,5 +87,6 @@ mod tests {
             [0, 1_000_000, 1_000_000 + MAX_LAG_MS, 9_000_000].map(shown),
             [1_000_000, 1_000_000, 1_000_000, 9_000_000]
         );
+        assert_eq!([0, 1_000_001].map(|now| view.clone().exactly_at(Moment(now)).state.now.0), [1_000_000, 1_000_001]);
     }
 }
