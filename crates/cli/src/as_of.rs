@@ -74,7 +74,7 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
             Ok(())
         }
         _other => Err(Failure::usage("this command does not support --at")
-            .hint("use --at with list, show, status and history commands")),
+            .hint("use --at with commands that read the cluster's state, such as `pool list`")),
     }
 }
 

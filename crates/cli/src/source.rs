@@ -7,7 +7,7 @@ use quartermaster_agent::{self, AgentSettings};
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, Timestamp, WatchedLicense, amount_text,
+    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text,
 };
 use quartermaster_core::domain::time::Moment;
 use serde_json::json;
@@ -200,7 +200,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
 
 fn tables(licenses: &[SourceLicense], meters: &[SourceMeter], verdict: Option<&SourceVerdict>) -> String {
     let verdict = verdict.cloned().unwrap_or_default();
-    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one.expires)];
+    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one)];
     let meter = |one: &SourceMeter| {
         vec![plain(&one.name), usage(one.used, one.limit, &one.unit, verdict.estimated.contains(&one.name))]
     };
@@ -221,13 +221,7 @@ fn watched(all: &[WatchedLicense]) -> String {
     all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
     let row = |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
         let used = usage(*used, *limit, &license.unit, *estimated);
-        vec![
-            plain(&license.label),
-            format_cell(sources, Kind::InlineVec),
-            grants(license),
-            used,
-            expiry(license.expires),
-        ]
+        vec![plain(&license.label), format_cell(sources, Kind::InlineVec), grants(license), used, expiry(license)]
     };
     grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
 }
@@ -242,9 +236,24 @@ fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -
     plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit)))) + note
 }
 
-fn expiry(time: Option<Timestamp>) -> String {
-    time.map_or("never".to_owned(), |time| {
+fn expiry(license: &SourceLicense) -> String {
+    let without_date = if license.kind == SourceLicense::UNKNOWN_EXPIRY { "unknown" } else { "never" };
+    license.expires.map_or(without_date.to_owned(), |time| {
         let (day, now, then) = (times::minutes(time), super::now(), Moment(time.millis()));
         if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_expiry_is_not_shown_as_never() {
+        let license = |kind| {
+            let fields = serde_json::json!({"id": "", "label": "", "kind": kind, "meter": "", "unit": ""});
+            serde_json::from_value(fields).unwrap()
+        };
+        assert_eq!(["expiry unknown", "permanent"].map(|kind| expiry(&license(kind))), ["unknown", "never"]);
+    }
 }

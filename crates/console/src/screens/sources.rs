@@ -31,7 +31,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
             };
             let note = if *estimated { format!("{} (estimate)", license.meter) } else { license.meter.clone() };
             let used = usage(*used, *limit, &license.unit).note(note);
-            vec![label(license), sources, gives(license), used, visit.clock.end(license.expires)]
+            vec![label(license), sources, gives(license), used, expiry(visit, license)]
         });
     let sources = List {
         title: "Servers",
@@ -59,7 +59,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
     ];
     let warnings = verdict.warnings.iter().map(|one| ("Warnings", Cell::text(one.to_string()).note(&one.meter)));
     let facts = Block::facts(facts.into_iter().chain(warnings));
-    let licenses = source.licenses.iter().map(|one| vec![label(one), gives(one), visit.clock.end(one.expires)]);
+    let licenses = source.licenses.iter().map(|one| vec![label(one), gives(one), expiry(visit, one)]);
     let meters = source.meters.iter().map(|one| {
         let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
         let name = if verdict.estimated.contains(&one.name) { name.note("estimate") } else { name };
@@ -120,6 +120,13 @@ async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Sec
 
 fn label(license: &SourceLicense) -> Cell {
     Cell::text(&license.label).note(&license.kind)
+}
+
+fn expiry(visit: &Visit, license: &SourceLicense) -> Cell {
+    if license.kind == SourceLicense::UNKNOWN_EXPIRY {
+        return Cell::text("unknown").amount(u64::MAX);
+    }
+    visit.clock.end(license.expires)
 }
 
 fn gives(license: &SourceLicense) -> Cell {

@@ -50,8 +50,10 @@ impl NodeFile {
     pub fn read(data_dir: &Path) -> Result<NodeFile, ConfigError> {
         let path = data_dir.join(NodeFile::NAME);
         let dir = data_dir.display();
-        let there = path.try_exists().map_err(|error| invalid(format!("cannot read {dir} as this user: {error}")))?;
-        if !there {
+        if let Err(error) = std::fs::File::open(&path) {
+            if error.kind() != std::io::ErrorKind::NotFound {
+                return Err(invalid(format!("cannot read {dir} as this user: {error}")));
+            }
             if let Some((_, what)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
                 return Err(invalid(format!("{what} into {dir} was interrupted: run the command again")));
             }

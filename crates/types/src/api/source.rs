@@ -103,7 +103,7 @@ pub struct SourceLicense {
     pub kind: String,
     /// The time at which the license becomes valid; null if unknown.
     pub starts: Option<Timestamp>,
-    /// The time at which the license expires; null if it never does.
+    /// The time at which the license expires; null if it never does, or if `kind` is `expiry unknown`.
     pub expires: Option<Timestamp>,
     /// The meter whose limit the license contributes to.
     pub meter: String,
@@ -111,6 +111,11 @@ pub struct SourceLicense {
     pub amount: Option<u64>,
     /// The unit of `amount`, such as `bytes` or `nodes`.
     pub unit: String,
+}
+
+impl SourceLicense {
+    /// The kind of a license whose server does not report when it expires.
+    pub const UNKNOWN_EXPIRY: &str = "expiry unknown";
 }
 
 /// A quantity that a source measures.

@@ -159,7 +159,7 @@ fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &Time
         }));
         // Without a license, the source would appear to be unlicensed.
         if feature.expiries.is_empty() && feature.used.is_some() {
-            found.licenses.push(license(name.clone(), "expiry unknown", None, feature.issued));
+            found.licenses.push(license(name.clone(), SourceLicense::UNKNOWN_EXPIRY, None, feature.issued));
         }
     }
     if let Some((name, _)) = features.iter().find(|(_, feature)| feature.used.is_none()) {

@@ -154,7 +154,16 @@ fn auth_error(auth_error: AuthError) -> Response {
 fn refused(refusal: &Refusal) -> Response {
     let refusal_messages::RefusalMessage { status, message, numbers, hint, .. } = refusal_messages::refusal(refusal);
     let none = matches!(refusal, Refusal::NoSuchSeatType { seat_type } if seat_type.is_empty());
-    let message = if none { "no license is available".to_owned() } else { format!("{message}; {hint}") };
+    // These hints suggest the queue, which a Nuix login cannot join.
+    let suggests_queue =
+        matches!(refusal, Refusal::NoSeatLeft { .. } | Refusal::NoWorkersLeft { .. } | Refusal::ReadingStale { .. });
+    let message = if none {
+        "no license is available".to_owned()
+    } else if suggests_queue {
+        message
+    } else {
+        format!("{message}; {hint}")
+    };
     if let Some(mut more) = about_licenses(refusal) {
         more["rootExceptionMessage"] = Value::from(message.as_str());
         return with_more(StatusCode::CONFLICT, "LICENSE_EXCEPTION", message, more);

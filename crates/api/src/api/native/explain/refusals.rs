@@ -468,7 +468,7 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
     let needed = held + kept + waiting + 1;
     let mut conditions = Vec::new();
     if needed > count {
-        conditions.push(format!("if the licenses had provided {needed} seats of {seat_type} instead of {count}."));
+        conditions.push(format!("if there had been {needed} seats of {seat_type} instead of {count}."));
         // A reserved seat that is returned stays reserved for its owner.
         if needed - count <= held {
             conditions.push(format!("if {} of the unreserved seats in use had been returned.", needed - count));

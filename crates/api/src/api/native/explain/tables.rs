@@ -139,6 +139,13 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "allow": rules.allow.as_ref().map_or_else(|| "everybody".to_owned(), list),
         })
     });
+    let bound = seats.bindings.types.iter().filter(|(seat_type, _)| about.seat_type(seat_type));
+    explanation.table("bindings", bound, |(seat_type, bound)| {
+        json!({
+            "type": seat_type, "source": bound.binding.source, "feature": bound.binding.feature,
+            "outside": bound.count.map(|count| count.outside), "spare": bound.binding.spare,
+        })
+    });
     // The record's own seat comes first, so that truncation cannot drop it.
     let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
     let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
