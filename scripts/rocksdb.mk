@@ -1,16 +1,17 @@
-# Compiles RocksDB into one static library, as the crate librocksdb-sys would, in a third of the time: twelve of its
-# sources form one unit, so that their common headers are read once and not twelve times.
+# Compiles RocksDB into one static library, as the librocksdb-sys crate would, in a third of the time: twelve source
+# files form one unit, so that their common headers are parsed only once.
 #
-#   make -f scripts/rocksdb.mk CRATE=… LZ4=… OUT=…
+#   make -f scripts/rocksdb.mk CRATE=… LZ4=… OUT=… [OPTIMIZE=-O2]
 #
-# CRATE is the unpacked source of librocksdb-sys, LZ4 the folder of lz4.h, OUT the folder of librocksdb.a. An interrupted
-# build goes on where it was. Flags are those of the crate's build.rs; keep them alike when its version changes.
+# CRATE is the unpacked source of librocksdb-sys, LZ4 the directory of lz4.h, and OUT the directory for librocksdb.a.
+# An interrupted build resumes where it stopped. The flags come from the crate's build.rs; compare them after an update.
+# This file is part of the cache key, so any edit makes every machine compile RocksDB again.
 
+OPTIMIZE := -O2
 PER_UNIT := 12
 SOURCES := $(filter-out util/build_version.cc,$(shell cat $(CRATE)/rocksdb_lib_sources.txt))
-# RocksDB's checksums use these instructions; every x86-64 server since 2010 has them.
-CPU_x86_64 := -msse4.2 -mpclmul
-FLAGS := -std=c++20 -O2 -fPIC -ffunction-sections -fdata-sections -w -include cstdint $(CPU_$(shell uname -m)) \
+# Do not add -msse4.2 or -mpclmul. RocksDB does not detect them at run time, and common virtual CPUs lack them.
+FLAGS := -std=c++20 $(OPTIMIZE) -fPIC -ffunction-sections -fdata-sections -w -include cstdint \
   -DLZ4=1 -DNDEBUG=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX \
   -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT \
   -I$(CRATE)/rocksdb/include -I$(CRATE)/rocksdb -I$(CRATE) -I$(LZ4)
@@ -25,7 +26,7 @@ $(OUT)/librocksdb.a: $(OBJECTS)
 	@mv $@.new $@
 	@rm -f $^
 
-# A unit's file is written whole before it gets its name: what an interrupted build left is never taken for done.
+# Each object is renamed once it is complete, so that make never mistakes a partial file for a finished one.
 $(OUT)/unit-%.o:
 	@printf '$(foreach file,$(wordlist $(shell echo $$(( ($* - 1) * $(PER_UNIT) + 1 ))),$(shell echo $$(( $* * $(PER_UNIT) ))),$(SOURCES)),#include "$(file)"\n)' \
 	  | $(CXX) $(FLAGS) -x c++ -c - -o $@.new
