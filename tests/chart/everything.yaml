@@ -5,7 +5,7 @@ settings:
   drain_timeout_ms: 1000000
   drop_when_full: false
   request_threads: 0
-rollout: { image: "quartermaster:0.4.0", resources: { limits: { memory: 128Mi } } }
+rollout: { image: "quartermaster:0.5.0", resources: { limits: { memory: 128Mi } } }
 service:
   type: LoadBalancer
   labels: { team: licenses }

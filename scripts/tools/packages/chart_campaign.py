@@ -26,7 +26,7 @@ from packages.stack import ROOT, run, wait_for
 
 RELEASED_CHART = "7a7d9ae"
 """The commit of version 0.3."""
-IMAGE = "quartermaster:0.4.0"
+IMAGE = "quartermaster:0.5.0"
 OLD_IMAGE = "quartermaster:0.3.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
