@@ -3,7 +3,7 @@
 FROM rust:1.95-bookworm AS tools
 WORKDIR /source
 COPY scripts/setup scripts/
-RUN QM_NO_BUILD=1 bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'
+RUN bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'
 
 # The inputs of the next two layers, which are only rebuilt when these files change.
 FROM tools AS plan
@@ -12,9 +12,9 @@ RUN scripts/tool packages.skeleton /plan
 
 FROM tools AS build
 COPY --from=plan /plan/rocksdb /rocksdb
-RUN /rocksdb/scripts/setup
 # `quick` builds faster but produces a slower binary.
 ARG QM_PROFILE=optimized
+RUN /rocksdb/scripts/setup
 COPY --from=plan /plan/dependencies .
 RUN scripts/build
 COPY . .

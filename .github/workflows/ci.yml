@@ -21,23 +21,48 @@ defaults:
 jobs:
   test:
     if: github.event_name != 'schedule'
+    name: ${{ matrix.steps }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # Steps that use the same build share a job. `scripts/test scripts` checks that no step is missing.
+        include:
+          - steps: format tidy scripts alerts licenses
+          - steps: clippy client
+          - steps: rules
+          - steps: unit
+          - steps: pure docs
+          - steps: processes
+          - steps: released restore browser chart packages
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm
-      # The tests kill processes, so something has to reap the orphans. Chromium needs more shared memory than the default.
-      options: --init --shm-size 1g
-    timeout-minutes: 120
+      # The tests kill processes, so something has to reap the orphans. Chromium needs more shared memory than the default,
+      # and the full-disk tests mount file systems.
+      options: --init --shm-size 1g --privileged
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - uses: actions/cache@v5
+      - uses: ./.github/actions/prepare
         with:
-          path: ~/.cache/quartermaster
-          key: tools-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb.mk') }}
-          restore-keys: tools-${{ runner.arch }}-
-      - run: git config --global --add safe.directory "$PWD"
-      - run: rustup component add clippy rustfmt
-      - run: scripts/test
+          cache: test-${{ strategy.job-index }}
+      - run: scripts/test ${{ matrix.steps }}
+
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --init --shm-size 2g --privileged
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v7
+        # The upgrade tests need the commits of the releases.
+        with: { persist-credentials: false, fetch-depth: 0 }
+      - uses: ./.github/actions/prepare
+        with: { cache: soak }
+      - run: scripts/soak smoke
 
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
@@ -49,7 +74,7 @@ jobs:
         with: { persist-credentials: false }
       - name: Check the dependencies for advisories
         run: |
-          QM_NO_BUILD=1 . scripts/setup
+          . scripts/setup
           need_cargo_deny
           "$QM_DENY" --locked --workspace check advisories
 

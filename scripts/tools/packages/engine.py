@@ -55,7 +55,7 @@ def fetch_toolchain(folder: Path) -> None:
     root, home = folder / "rust", Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
     bare_debian(root, "g++", "make", "python3", "libclang-dev", "ca-certificates")
     run("cp", "-a", f"{run('rustc', '--print', 'sysroot').decode().strip()}/.", root / "usr/local")
-    copy_tool = 'QM_NO_BUILD=1 . scripts/setup; need_cargo_auditable; cp "$(command -v cargo-auditable)" "$1"'
+    copy_tool = '. scripts/setup; need_cargo_auditable; cp "$(command -v cargo-auditable)" "$1"'
     run("bash", "-ec", copy_tool, "bash", root / "usr/local/bin")
     (root / "root/.cargo/registry").mkdir(parents=True)
     run("cp", "-a", home / "registry/index", home / "registry/cache", root / "root/.cargo/registry")
