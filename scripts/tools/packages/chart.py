@@ -17,6 +17,8 @@ from packages.stack import ROOT, run
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"
+RELEASES = {"0.3": "7a7d9ae", "0.4": "1158ab4"}
+"""The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
 INVALID = {
     "settings.backup_foldr=/backups": "backup_foldr",
@@ -111,11 +113,16 @@ def check_templates(chart: Path) -> None:
         expect(is_right, f"{flags} selects the right kind of rollout")
     for job in JOBS:
         expect("kind: Job" in render(chart, "--set", f"replicas=0,job.run={job},job.args={{--help}}"), f"{job} is a Job")
+
+
+def check_released_values(chart: Path, release: str) -> None:
     # `helm upgrade --reuse-values` provides only the values of the installed version.
-    shutil.copy(EXAMPLES / "released.yaml", chart / "values.yaml")
+    shutil.copy(EXAMPLES / f"released-{release}.yaml", chart / "values.yaml")
     manifests = render(chart)
-    expect("kind: Deployment" in manifests, "the values of 0.3 get a rollout pod")
-    expect(settings(manifests)["trusted_proxy"] == "10.0.0.0/8,192.168.0.0/16", "a list can still be given as text")
+    expect("kind: Deployment" in manifests, f"the values of {release} get a rollout pod")
+    expect(settings(manifests)["trusted_proxy"] == "10.0.0.0/8,192.168.0.0/16", f"a list can be given as in {release}")
+    unknown = set(re.findall(r'unknown value "([^"]+)"', manifests)) - {"replicaCount"}
+    expect(not unknown, f"every value of {release} is still known: {unknown}")
 
 
 def main() -> None:
@@ -127,12 +134,16 @@ def main() -> None:
         shutil.copyfile(RULES, CHART / RULES.name)
         return
     check_files(options.binary.resolve())
-    if shutil.which("helm"):
-        with tempfile.TemporaryDirectory() as folder:
-            chart = Path(shutil.copytree(CHART, Path(folder, "chart"), symlinks=True))
-            check_settings(chart)
-            check_providers(chart, options.binary.resolve())
-            check_templates(chart)
+    if not shutil.which("helm"):
+        raise Problem("helm not found; `scripts/test chart` installs it")
+
+    with tempfile.TemporaryDirectory() as folder:
+        chart = Path(shutil.copytree(CHART, Path(folder, "chart"), symlinks=True))
+        check_settings(chart)
+        check_providers(chart, options.binary.resolve())
+        check_templates(chart)
+        for release in RELEASES:
+            check_released_values(chart, release)
 
 
 if __name__ == "__main__":

@@ -12,26 +12,26 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
 from pathlib import Path
 
-from nodes import Problem, say
+from nodes import Problem, say, version
 
-from packages.chart import CHART
+from packages.chart import CHART, EXAMPLES, RELEASES
 from packages.chart_operator import Operator, Slave, hosts, urls
 from packages.kubelet import ZONES, Kubelet
 from packages.kubernetes import get, start_control_plane
 from packages.load import CREATE_POOL, Api, early_zone, expect
 from packages.stack import ROOT, run, wait_for
 
-RELEASED_CHART = "7a7d9ae"
-"""The commit of version 0.3."""
 IMAGE = "quartermaster:0.5.0"
-OLD_IMAGE = "quartermaster:0.3.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
 PATIENT = 20
 """Seconds for which a rollout must not proceed. It would take its next step within eight."""
+
+
+def image_of(release: str) -> str:
+    return f"quartermaster:{release}.0"
 
 
 def install(operator: Operator, command: str) -> Slave:
@@ -98,8 +98,8 @@ def others_stay(operator: Operator, before: dict[str, str], number: int) -> None
     expect(replaced <= {f"quartermaster-{number}"}, f"only pod {number} is replaced: {replaced}")
 
 
-def accepted(operator: Operator) -> None:
-    """The API server accepts the upgrade from 0.3, in every way of applying it. These releases run no pods."""
+def accepted(operator: Operator, release: str) -> None:
+    """The API server accepts the upgrade from a released chart, in every way of applying it. No pods run."""
     definitions = []
     for kind in ("ServiceMonitor", "PrometheusRule"):
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -123,23 +123,23 @@ def accepted(operator: Operator) -> None:
             "helm template {0} chart {1} | kubectl apply --server-side -f -",
         ),
     ]
-    values = ["", "-f old-chart/values.yaml", f"-f {ROOT}/tests/chart/released.yaml"]
+    values = ["", "-f old-chart/values.yaml", f"-f {EXAMPLES}/released-{release}.yaml"]
     cases = [(way, flags) for way in ways for flags in values]
     for number, (way, flags) in enumerate(cases):
         operator.types(*(command.format(f"release-{number}", flags) for command in way))
     operator.types(f"helm install everything chart -f {ROOT}/tests/chart/everything.yaml")
     expect(get("prometheusrule/everything")["spec"]["groups"], "the rules are installed")
     expect(len(get("service/everything-peers")["spec"]["ipFamilies"]) == 2, "the Service has both families")
-    say(f"{len(cases)} upgrades from 0.3 and an installation with every value were accepted")
+    say(f"{len(cases)} upgrades from {release} and an installation with every value were accepted")
 
 
-def upgrade(operator: Operator) -> None:
-    """An upgrade from 0.3 while a pod is down, then broken settings, a bad image, and back."""
-    operator.uses(operator.kubelet.images[OLD_IMAGE] / "usr/bin/quartermaster")
-    slave = install(operator, f"helm install quartermaster old-chart --set image={OLD_IMAGE}")
+def upgrade(operator: Operator, release: str) -> None:
+    """An upgrade from a release while a pod is down, then broken settings, a bad image, and back."""
+    operator.uses(operator.kubelet.images[image_of(release)] / "usr/bin/quartermaster")
+    slave = install(operator, f"helm install quartermaster old-chart --set image={image_of(release)}")
     operator.uses(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
     claims = operator.types("kubectl get pvc -o jsonpath={..uid}")
-    with operator.keeps_majority(slave, "upgrade from 0.3 with pod 0 down"):
+    with operator.keeps_majority(slave, f"upgrade from {release} with pod 0 down"):
         before = operator.node_uids()
         operator.upgrades("--wait")
         expect(operator.node_uids() == before, "the old image keeps running")
@@ -151,9 +151,10 @@ def upgrade(operator: Operator) -> None:
         operator.types("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
     operator.types("quartermaster cluster upgrade --finalize --yes")
-    holds(operator, slave, "upgraded from 0.3")
+    holds(operator, slave, f"upgraded from {release}")
     expect(operator.types("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
-    expect(retention(slave) == 64 << 30, "the retention is unchanged")
+    # Since 0.4, the chart fits a new cluster's retention to its claim.
+    expect(retention(slave) == (64 if release == "0.3" else 8) << 30, "the retention is unchanged")
 
     with operator.keeps_majority(slave, "broken settings"):
         before = operator.node_uids()
@@ -176,14 +177,14 @@ def upgrade(operator: Operator) -> None:
     operator.types("quartermaster journal verify")
 
 
-def plain(operator: Operator) -> None:
-    """Rollouts of manifests that are applied without Helm, starting from 0.3's."""
+def plain(operator: Operator, release: str) -> None:
+    """Rollouts of manifests that are applied without Helm, starting from those of a release."""
 
     def apply(flags: str = "", chart: str = "chart") -> str:
         return f"helm template quartermaster {chart} --no-hooks --set image={IMAGE} {flags} | kubectl apply --server-side -f -"
 
     slave = install(operator, apply(chart="old-chart"))
-    with operator.keeps_majority(slave, "broken settings with pod 1 down, and their correction"):
+    with operator.keeps_majority(slave, f"from {release}: broken settings with pod 1 down, and their correction"):
         before = operator.node_uids()
         take_down(operator, 1)
         operator.types(apply("--set settings.election_max_ms=1"))
@@ -359,22 +360,23 @@ def disasters(operator: Operator) -> None:
     operator.types("quartermaster journal verify")
 
 
-SCENARIOS: dict[str, Callable[[Operator], None]] = {
-    scenario.__name__: scenario for scenario in (accepted, upgrade, plain, members, access, disasters)
-}
+UPGRADES = {scenario.__name__: scenario for scenario in (accepted, upgrade, plain)}
+"""These run once for each released chart."""
+PROCEDURES = {scenario.__name__: scenario for scenario in (members, access, disasters)}
+SCENARIOS = {**UPGRADES, **PROCEDURES}
 
 
-def play(scenario: str, folder: Path, released: Path | None) -> None:
+def play(scenario: str, folder: Path, release: str, released: Path | None) -> None:
     # The pods do not run as root.
     os.umask(0o022)
     binary = Path(os.environ["QUARTERMASTER_BIN"]).resolve()
     kubelet = Kubelet(start_control_plane(folder), folder)
     kubelet.add_image(IMAGE, binary)
-    kubelet.add_image(OLD_IMAGE, released or binary)
+    kubelet.add_image(image_of(release), released or binary)
     operator = Operator(folder / "home", kubelet, binary)
     # A copy, as users keep one in their own repository.
     shutil.copytree(CHART, operator.home / "chart", symlinks=True)
-    run("git", "archive", "--output", folder / "old.tar", RELEASED_CHART, "packaging/chart", "prometheus")
+    run("git", "archive", "--output", folder / "old.tar", RELEASES[release], "packaging/chart", "prometheus")
     operator.types(
         "tar -xf ../old.tar -C .. && cp -rL ../packaging/chart old-chart",
         "kubectl create namespace licenses",
@@ -383,10 +385,23 @@ def play(scenario: str, folder: Path, released: Path | None) -> None:
     )
     kubelet.start()
     try:
-        SCENARIOS[scenario](operator)
+        if scenario in UPGRADES:
+            UPGRADES[scenario](operator, release)
+        else:
+            PROCEDURES[scenario](operator)
     except Problem:
         say("\n".join([*kubelet.faults[:3], *(f"{pod.name}:\n{pod.log()[-1200:]}" for pod in list(kubelet.pods.values()))]))
         raise
+
+
+def play_isolated(scenario: str, release: str, binaries: list[Path]) -> None:
+    """Runs a scenario in new namespaces, so that everything that it starts ends with it."""
+    with tempfile.TemporaryDirectory(prefix="qm-chart-") as folder:
+        command = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
+        command += [sys.executable, "-B", "-m", "packages.chart_campaign", "--inside", folder, "--only", scenario]
+        command += ["--chart", release, *(f"--old={binary}" for binary in binaries)]
+        if subprocess.run(command, check=False).returncode:
+            raise Problem(f"the scenario {scenario} has failed")
 
 
 def main() -> None:
@@ -398,25 +413,27 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--only", action="append", choices=SCENARIOS, help="run only this scenario; may be repeated")
-    parser.add_argument("--old", type=Path, metavar="BINARY", help="a build of 0.3 [default: this build]")
+    parser.add_argument("--chart", action="append", choices=RELEASES, help="upgrade only from this chart; may be repeated")
+    parser.add_argument(
+        "--old", type=Path, nargs="+", action="extend", default=[], metavar="BINARY", help="released builds [default: this build]"
+    )
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
+    releases = options.chart or list(RELEASES)
+    binaries = {version(binary).rpartition(".")[0]: binary for binary in map(Path.resolve, options.old)}
     if options.inside:
-        play(options.only[0], options.inside, options.old)
+        play(options.only[0], options.inside, releases[0], binaries.get(releases[0]))
         return
     if os.geteuid() != 0:
         raise Problem("the campaign needs root")
-    released = ["--old", str(options.old.resolve())] if options.old else []
-    if not released:
-        say("without --old, the chart of 0.3 runs this build")
+
+    for release in releases:
+        if release not in binaries:
+            say(f"--old names no build of {release}, so its chart runs this build")
     for scenario in options.only or SCENARIOS:
         say(f"{scenario}: {SCENARIOS[scenario].__doc__}")
-        with tempfile.TemporaryDirectory(prefix="qm-chart-") as folder:
-            # Everything that the scenario starts ends with its namespaces.
-            unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
-            again = [sys.executable, "-B", "-m", "packages.chart_campaign", "--inside", folder, "--only", scenario, *released]
-            if subprocess.run([*unshare, *again], check=False).returncode:
-                raise Problem(f"the scenario {scenario} has failed")
+        for release in releases if scenario in UPGRADES else releases[-1:]:
+            play_isolated(scenario, release, options.old)
 
 
 if __name__ == "__main__":
