@@ -2,6 +2,8 @@
 
 #[path = "../released/f014c14/client.rs"]
 mod first;
+#[path = "../released/1158ab4/client.rs"]
+mod fourth;
 #[path = "../released/35f2d7e/client.rs"]
 mod second;
 #[path = "../released/7a7d9ae/client.rs"]
@@ -22,4 +24,5 @@ fn the_programs_of_all_releases_run() {
     runtime.block_on(second::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
     let issuer = std::fs::read_to_string(example("example-issuer.pem.pub")).expect("the example's key");
     runtime.block_on(third::run(nodes(), ADMIN, PASSWORD, &issuer)).expect("it works as it did");
+    runtime.block_on(fourth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
 }

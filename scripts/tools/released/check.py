@@ -6,15 +6,16 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from author import Author
 from compat import UTC, parse_toml
 from nodes import Answer, Daemon, Problem, run
 
-from released import exits, questions, surface, user_files
+from released import exits, pair, questions, rules_8, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import correct_metrics, corrected
+from released.corrections import CORRECTED_RELEASES, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
 
@@ -22,6 +23,7 @@ SHOWN = 5
 """Most differences that are told of one thing."""
 SETTLE_SECONDS = 20
 FIRST = "f014c14"
+BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
 RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 """Cluster time in the first release's recorded answers."""
 LATE_SECONDS = 120
@@ -51,6 +53,9 @@ class Verdict:
 def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
+    if fixtures.name in CORRECTED_RELEASES:
+        asked = [corrected(one) for one in asked]
+        correct_metrics(promised["metrics"])
     with opened(binary, fixtures) as at:
         if fixtures.name == FIRST:
             answers = [as_recorded(answer) for answer in at.answers(asked)]
@@ -58,7 +63,7 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
             Author(at.node, at.clock, at.home).wait_for_clock()
             answers = at.answers(asked)
         for one, answer in zip(asked, answers, strict=True):
-            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(corrected(one), answer))
+            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, answer))
         endings(verdict, promised["exit_codes"], at)
         surfaces(verdict, promised, seen(at))
         goes_on(verdict, at)
@@ -74,6 +79,25 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         killed(verdict, at)
         unpack(fixtures / "node.tar.gz", at.home, "operator")
         rescued(verdict, at)
+    if fixtures.name not in BEFORE_RULES_8:
+        check_rules_8(verdict, binary, fixtures)
+
+
+def check_rules_8(verdict: Verdict, binary: Path, fixtures: Path) -> None:
+    """Uses what version 0.4 added, under both the release's rules and the newest ones."""
+    with TemporaryDirectory(prefix="quartermaster-released-") as folder:
+        unpack(fixtures / "pair.tar.gz", Path(folder))
+        pair.check(verdict.expect, binary, Path(folder))
+
+    for finalize in (False, True):
+        with opened(binary, fixtures, archives=("node", "user")) as at:
+            by = Author(at.node, at.clock, at.home)
+            by.who.update(at.who())
+            by.wait_for_clock()
+            if finalize:
+                verdict.subject += "after finalizing: "
+                by.command(0, "cluster", "upgrade", "--finalize", "--yes")
+            rules_8.check(verdict.expect, by)
 
 
 def as_recorded(answer: Answer) -> Answer:
@@ -91,6 +115,9 @@ def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
     yield from differences(one["status"], answer.status, "status")
     yield from differences(one["kind"], answer.kind, "content type")
     old, new = one["answer"], shown(answer)
+    if one["path"] == "/api/v1/attention" and answer.status == 200:
+        # These items describe the machine and the unfinished upgrade, not the release's data.
+        new["items"] = [item for item in new["items"] if item["topic"] != "cluster"]
     is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
     if is_native and "json" in one["kind"]:
         old, new = without_wording(old), without_wording(new)
@@ -103,7 +130,6 @@ def surfaces(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None
     for about in new["commands"].values():
         # a flag that all commands take is one of each command
         about["Options"] = {**common, **about.get("Options", {})}
-    correct_metrics(old["metrics"])
     for part in ("commands", "settings", "metrics"):
         for name, about in old[part].items():
             verdict.judge(f"{part}: {name}", surface.lost({name: about}, new[part]))

@@ -9,7 +9,15 @@ VARIES = "<varies>"
 ABSENT = "<absent>"
 ERROR_TEXTS = (".error.message", ".error.hint", ".refusal.message", ".explanation.rule")
 """Programs rely on the `code` and `numbers` beside these texts."""
-SENTENCES = (".text", ".explanation.since", ".explanation.would_pass_if", ".explanation.note")
+SENTENCES = (
+    ".text",
+    ".notes",
+    ".next_step",
+    ".problems",
+    ".explanation.since",
+    ".explanation.would_pass_if",
+    ".explanation.note",
+)
 
 
 class Difference(NamedTuple):

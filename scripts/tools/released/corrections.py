@@ -7,6 +7,9 @@ from typing import Any
 from released.compare import VARIES
 from released.questions import Question
 
+CORRECTED_RELEASES = ("f014c14", "35f2d7e", "7a7d9ae")
+"""Later releases already include all of these corrections."""
+
 NO_LOSS = ("license This year (", "license Ends on the third day (", "License Splunk Enterprise Download Trial (")
 """Expiries that take nothing away: another license has taken over, or the license's group is not active."""
 VAGUE = ": what it gave counts no more"

@@ -11,7 +11,7 @@ from typing import Any
 from author import PASSWORD, Author
 from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_at_least, is_first_release, moment, say
 
-from released import history, prelude, questions, user_files
+from released import history, identities, pair, prelude, questions, rules_8, user_files
 
 BEGIN = moment("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
@@ -45,6 +45,8 @@ peer_address = []
 """The settings that version 0.2 added."""
 SERVE_PREPARED = 'prepared = "{home}/prepared.node"\n'
 """The setting that version 0.3 added. As with the packaged service, the file need not be there."""
+SERVE_RULES_8 = f"drop_when_full = true\ninitial_retention_bytes = 8589934592\n{identities.JOBS_PROVIDER}"
+"""The settings that version 0.4 added."""
 AGENT = """\
 # The agent runs in this file's directory, wherever that is: watched paths must be absolute.
 slave = "AGENT-1"
@@ -96,24 +98,33 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
         clock = Clock(home / "clock", BEGIN if first else prelude.BEGIN)
         (home / "backups").mkdir()
         flags = ["--plain-peers"] if first else ["--plain-peers", f"--backup-folder={home}/backups"]
+        has_rules_8 = is_at_least(binary, (0, 4))
+        if has_rules_8:
+            flags.append(f"--config={identities.configure(home)}")
+            pair.make(binary, home)
+            pack(out / "pair.tar.gz", home, (pair.FOLDER,))
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         by = Author(node, clock, home)
-        asked = live(by, first, has_user_files)
+        asked = live(by, first, has_user_files, has_rules_8)
         settings = SERVE + ("" if first else SERVE_LATER) + (SERVE_PREPARED if has_user_files else "")
+        provider_files = []
+        if has_rules_8:
+            settings += SERVE_RULES_8
+            provider_files.append(identities.FOLDER)
         (out / "serve.toml").write_text(settings, encoding="utf-8")
-        pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed"))
+        pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed", *provider_files))
         pack(out / "agent.tar.gz", home, ("agent",))
         if has_user_files:
             pack(out / "user.tar.gz", home, (user_files.FOLDER,))
         kill(by)
-        pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json"))
+        pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json", *provider_files))
         (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
         if by.surprises:
             raise Problem("\n".join(["not as expected:", *by.surprises]))
     return asked
 
 
-def live(by: Author, first: bool, has_user_files: bool) -> list[questions.Question]:
+def live(by: Author, first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
     """Lets a cluster live through its days and stops it; what can be asked about it."""
     node, home, clock = by.node, by.home, by.clock
     by.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
@@ -133,14 +144,17 @@ def live(by: Author, first: bool, has_user_files: bool) -> list[questions.Questi
             day(by)
             if has_user_files:
                 user_files.watch(by, number)
+            if has_rules_8:
+                rules_8.live(by, number)
             if number in (2, len(history.DAYS) - 1):
                 an_hour(node, clock, by)
         history.last_hour(by)
         agent = measure(node.binary, home / "agent", clock, node.api)
         by.wait("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
+        asked = rules_8.finish(by) if has_rules_8 else []
         if not first:
             prelude.sign(by)
-        asked = user_files.make(by) if has_user_files else []
+        asked += user_files.make(by) if has_user_files else []
         asked += ([] if first else prelude.questions()) + questions.everything(by)
         (home / "credentials.json").write_text(json.dumps(by.who, indent=1) + "\n", encoding="utf-8")
         tell(by)
@@ -170,14 +184,15 @@ def kill(by: Author) -> None:
 
 
 def an_hour(node: Node, clock: Clock, by: Author) -> None:
-    """An hour passes for the node alone: it has its state's digest recorded, and writes a checkpoint."""
+    """An hour passes for the node alone: it has its state's digest recorded."""
     last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
     node.stop()
     steady = clock.environment.pop("FAKETIME_DONT_FAKE_MONOTONIC")
     node.start()
     clock.set(clock.now() + timedelta(minutes=61))
     end = time.monotonic() + 20
-    while not by.do(200, "GET", f"/api/v1/journal?after={last}&limit=1&kind=mark")["records"]:
+    # A request that is in progress when the clock jumps can fail.
+    while not by.ask("GET", f"/api/v1/journal?after={last}&limit=1&kind=mark").json().get("records"):
         if time.monotonic() > end:
             raise Problem("no mark after an hour")
         time.sleep(0.2)

@@ -1,9 +1,10 @@
 """The days before the history, since version 0.2: what that version added, and what rules 7 decide differently."""
 
+import subprocess
 import time
 
 from author import PASSWORD, Author
-from nodes import Problem, is_at_least, moment
+from nodes import ROOT, Problem, is_at_least, local, moment
 
 from released.history import DAY
 from released.questions import Question, question
@@ -26,6 +27,32 @@ def go_to(by: Author, when: str) -> None:
     """Moves the clock forward, and waits until cluster time has followed."""
     by.clock.set(moment(when))
     by.wait_for_clock()
+
+
+def write_checkpoint(by: Author) -> None:
+    """Has the node write a checkpoint of its current state, by speeding up the ten-minute timer for that."""
+    # libfaketime reads the real clock through `__clock_gettime`.
+    library = by.node.log.with_name("hurry.so")
+    source = ROOT / "scripts/tools/measure/hurry.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-Dclock_gettime=__clock_gettime", "-o", library, source], check=True)
+    last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
+
+    def is_written() -> tuple[bool, str]:
+        files = (by.node.data / "state").glob("checkpoint-*")
+        newest = max((int(file.name.removeprefix("checkpoint-")) for file in files), default=0)
+        return newest >= last, f"the newest is at {newest}"
+
+    preloaded = by.clock.environment["LD_PRELOAD"]
+    by.node.stop()
+    by.clock.environment["LD_PRELOAD"] = f"{preloaded}:{library}"
+    by.node.start()
+    # The timer only applies once the log has grown.
+    by.do(200, "PATCH", "/api/v1/settings", {})
+    local.wait_for(f"a checkpoint includes record {last}", 60, is_written)
+
+    by.node.stop()
+    by.clock.environment["LD_PRELOAD"] = preloaded
+    by.node.start()
 
 
 def estate(by: Author) -> None:

@@ -10,8 +10,9 @@ Each release is upgraded directly; since 0.3 also a cluster that has formed from
     git worktree add ../0.1 f014c14
     git worktree add ../0.2 35f2d7e
     git worktree add ../0.3 7a7d9ae
-    for old in ../0.[123]; do (cd $old && scripts/cargo build --release); done
-    scripts/soak upgrade --old ../0.[123]/target/release/quartermaster
+    git worktree add ../0.4 1158ab4
+    for old in ../0.[1234]; do (cd $old && scripts/cargo build --release); done
+    scripts/soak upgrade --old ../0.[1234]/target/release/quartermaster
 
 This build is QUARTERMASTER_BIN.
 """

@@ -220,12 +220,13 @@ def check(expect: Expect, by: Author, fixtures: Path) -> None:
         run_agent(by)
         used = [by.do(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
         expect("bytes of a license usage log", [1111] * len(INDEXERS), used)
+    stores_verdicts = by.do(200, "GET", "/api/v1/cluster")["rules"] >= 8
     for kind in SOURCES:
         source = by.do(200, "GET", f"/api/v1/sources/{kind}-1")
         recorded = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
         before = next(one["answer"] for one in recorded if one["path"] == f"/api/v1/sources/{kind}-1")
-        # The cluster reads itself and has slaves in violation, which its rules version can only store as a problem.
-        expected = ("violation" if kind == "splunk" else None, True)
+        # The cluster reads itself and has slaves in violation, which earlier rules versions can only store as a problem.
+        expected = ("violation" if kind == "splunk" and not stores_verdicts else None, True)
         expect(f"the source {kind}-1 is read again", expected, (source.get("problem"), source["tried_at"] > before["tried_at"]))
     check_renewal(expect, by, folder / "renewal" / "n1.node")
     check_forming(expect, by, ports)

@@ -1,4 +1,4 @@
-//! The client crate, the example in Python, and the example as version 0.3 released it.
+//! The client crate, the example in Python, and the example as versions 0.3 and 0.4 released it.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,7 +16,7 @@ pub(super) struct Verifiers {
     output: BufReader<ChildStdout>,
     /// How often each verdict was given.
     pub(super) verdicts: BTreeMap<&'static str, u64>,
-    /// The result of the released example for the last proof.
+    /// The result of the example of 0.3 for the last proof.
     pub(super) released: Value,
 }
 
@@ -26,6 +26,7 @@ impl Verifiers {
         let mut python = Command::new("python3")
             .args(["-B", "scripts/tools/verify_proofs.py", ISSUER])
             .args(["examples/verify_proof.py", "tests/released/7a7d9ae/verify_proof.py"])
+            .arg("tests/released/1158ab4/verify_proof.py")
             .env("PYTHONPATH", libraries + "/cryptography-51.0.1")
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())
@@ -36,7 +37,7 @@ impl Verifiers {
         Verifiers { python, output, verdicts: BTreeMap::new(), released: Value::Null }
     }
 
-    /// Returns the crate's verdict. The example has to agree, and the released one has to accept what they accept.
+    /// Returns the crate's verdict. The example and 0.4's copy have to agree, and 0.3's has to accept what they accept.
     pub(super) fn verify(
         &mut self,
         proof: &str,
@@ -53,7 +54,8 @@ impl Verifiers {
         let (input, mut line) = (self.python.stdin.as_mut().expect("piped"), String::new());
         input.write_all(format!("{question}\n").as_bytes()).expect("Python reads");
         self.output.read_line(&mut line).expect("Python answers");
-        let [example, of_release]: [Value; 2] = serde_json::from_str(&line).expect("two results");
+        let [example, of_release, of_0_4]: [Value; 3] = serde_json::from_str(&line).expect("three results");
+        assert_eq!(of_0_4, example, "{question}");
 
         let code = ours.as_ref().map_or_else(ProofError::code, |_| "valid");
         assert_eq!(example["verdict"], code, "{question}");

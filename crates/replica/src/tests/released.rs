@@ -9,8 +9,8 @@ use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::ledger::open_batch;
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::record::Stored;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7};
+use quartermaster_core::domain::record::{DEMOTED_FORMAT, Stored};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8};
 
 use crate::apply::journal::stored;
 use crate::apply::state::{self, AppliedState};
@@ -51,26 +51,33 @@ fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
 
 #[tokio::test]
 async fn the_first_releases_log_is_decided_again_record_by_record() {
-    decide_again("f014c14", FIRST_RULES, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
+    decide_again("f014c14", FIRST_RULES, 372, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
 }
 
 #[tokio::test]
 async fn the_second_releases_log_is_decided_again_record_by_record() {
-    decide_again("35f2d7e", RULES_6, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
+    decide_again("35f2d7e", RULES_6, 421, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
 }
 
 #[tokio::test]
 async fn the_third_releases_log_is_decided_again_record_by_record() {
-    decide_again("7a7d9ae", RULES_7, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
+    decide_again("7a7d9ae", RULES_7, 529, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
 }
 
-/// `digest` is that of the state as the released versions encode it: nodes compare theirs during an upgrade.
-async fn decide_again(release: &str, rules: u32, digest: &str) {
+#[tokio::test]
+async fn the_fourth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("1158ab4", RULES_8, 780, "583395385fccff643060b22f9c176e8b2e22bd49cbfb91225ce304acf891fe59").await;
+}
+
+/// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
+async fn decide_again(release: &str, rules: u32, seq: u64, digest: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let dirs = unpack(release, folder.path());
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
     let db = StateDb::open(&dirs.state()).expect("its state opens");
     let (mut decided, mut again, mut next) = (AppliedState::default(), Vec::new(), 0);
+    let mut digest_at_seq = String::new();
     loop {
         let entries = log.get_log_reader().await.try_get_log_entries(next..next + AT_A_TIME).await.expect("entries");
         if entries.is_empty() {
@@ -82,17 +89,21 @@ async fn decide_again(release: &str, rules: u32, digest: &str) {
             if let EntryPayload::Normal(batch) = entry.payload {
                 let (stamp, intents) = open_batch(&batch.0).expect("a batch");
                 decided.apply(&stamp, intents.map(|intent| intent.expect("an intent")), |one| again.push(one.stored));
+                if decided.ledger.state.heads.seq == seq {
+                    digest_at_seq = hex(&decided.ledger.state_digest());
+                }
             }
         }
     }
     let (written, replayed) = journal(&db);
     assert!(written.len() > 300, "{} records", written.len());
+    assert_eq!(written.iter().any(|record| record.bytes[0] == DEMOTED_FORMAT), rules >= RULES_8);
     for (old, new) in written.iter().zip(&again) {
         assert_eq!(old, new, "record {} is decided differently", old.seq);
     }
     assert_eq!(written.len(), again.len());
     assert_eq!(decided.ledger.state.rules, rules);
-    assert_eq!(hex(&decided.ledger.state_digest()), digest);
+    assert_eq!(digest_at_seq, digest);
     let (loaded, ..) = state::load(&db, |_, _| {}).expect("its checkpoint loads");
     assert_eq!(loaded.ledger.state.heads, decided.ledger.state.heads);
     assert_eq!(loaded.ledger.state_digest(), decided.ledger.state_digest(), "and it gives the same state");

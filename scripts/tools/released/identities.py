@@ -1,0 +1,140 @@
+"""Trust rules, group links and people (OpenID Connect, since 0.4). `make` runs the release, and `check` a later build."""
+
+import base64
+import json
+import subprocess
+from contextlib import closing
+from http.client import HTTPConnection
+from http.cookies import SimpleCookie
+from pathlib import Path
+from urllib.parse import parse_qsl, urlsplit
+
+from author import Author
+from nodes import Problem
+
+from released import tunnel
+from released.user_files import Expect
+
+FOLDER = "oidc"
+JOBS_ISSUER = "https://jobs.test"
+AUDIENCE = "quartermaster"
+JOBS_PROVIDER = f"""
+[[oidc]]
+name = "jobs"
+issuer = "{JOBS_ISSUER}"
+audience = "{AUDIENCE}"
+keys_file = "{{home}}/{FOLDER}/keys.json"
+"""
+PEOPLE_PROVIDER = f"""
+[[oidc]]
+name = "corp"
+issuer = "{tunnel.URL}"
+client_id = "{AUDIENCE}"
+redirect = "https://quartermaster.test/ui/oidc/callback"
+"""
+METADATA = {
+    "issuer": tunnel.URL,
+    "jwks_uri": f"{tunnel.URL}/keys",
+    "authorization_endpoint": f"{tunnel.URL}/auth",
+    "token_endpoint": f"{tunnel.URL}/token",
+}
+
+
+def encode(data: bytes) -> str:
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+def openssl(*arguments: str | Path, stdin: str = "") -> bytes:
+    return subprocess.run(["openssl", *arguments], input=stdin.encode(), capture_output=True, check=True).stdout
+
+
+def configure(home: Path) -> Path:
+    """Creates the providers' signing key, and returns a node configuration file that has the provider for jobs."""
+    folder = home / FOLDER
+    folder.mkdir()
+    openssl("genrsa", "-out", folder / "key.pem", "2048")
+    modulus = openssl("rsa", "-in", folder / "key.pem", "-noout", "-modulus").decode().removeprefix("Modulus=")
+    key = {"kty": "RSA", "kid": "1", "n": encode(bytes.fromhex(modulus)), "e": "AQAB"}
+    (folder / "keys.json").write_text(json.dumps({"keys": [key]}), encoding="utf-8")
+
+    config = home / "serve.toml"
+    config.write_text(JOBS_PROVIDER.replace("{home}", str(home)), encoding="utf-8")
+    return config
+
+
+def id_token(by: Author, **claims: object) -> str:
+    now = int(by.clock.now().timestamp())
+    parts = ({"alg": "RS256", "kid": "1"}, {"aud": AUDIENCE, "iat": now, "exp": now + 600, **claims})
+    message = ".".join(encode(json.dumps(part).encode()) for part in parts)
+    signature = openssl("dgst", "-sha256", "-sign", by.home / FOLDER / "key.pem", stdin=message)
+    return f"{message}.{encode(signature)}"
+
+
+def sign_in_job(by: Author, status: int, project: str) -> str:
+    """Returns the login token, or an empty string if the job is rejected."""
+    body = {"id_token": id_token(by, iss=JOBS_ISSUER, sub="job", project_id=project)}
+    return str(by.do(status, "POST", "/api/v1/login/oidc", body, "nobody").get("token", ""))
+
+
+def browse(by: Author, path: str, cookies: dict[str, str]) -> str:
+    """Requests a console page that redirects, updates the cookies, and returns the new location."""
+    with closing(HTTPConnection(urlsplit(by.node.api).netloc, timeout=30)) as connection:
+        connection.request("GET", path, headers={"Cookie": "; ".join(f"{name}={value}" for name, value in cookies.items())})
+        response = connection.getresponse()
+        if response.status != 303:
+            raise Problem(f"GET {path} returned {response.status}: {response.read().decode()}")
+
+        for header in response.headers.get_all("Set-Cookie", []):
+            cookies.update({name: cookie.value for name, cookie in SimpleCookie(header).items()})
+        return response.headers["Location"]
+
+
+def restart_with(by: Author, settings: str) -> None:
+    by.node.stop()
+    (by.home / "serve.toml").write_text(settings, encoding="utf-8")
+    by.node.start()
+
+
+def sign_in_person(by: Author, name: str) -> str:
+    """Signs in to the console as the same subject under any name, and returns the login token."""
+    settings = (by.home / "serve.toml").read_text(encoding="utf-8")
+    pages = {
+        "/.well-known/openid-configuration": json.dumps(METADATA),
+        "/keys": (by.home / FOLDER / "keys.json").read_text(encoding="utf-8"),
+    }
+    cookies: dict[str, str] = {}
+
+    with tunnel.serving(pages, by.home, by.clock) as connection:
+        restart_with(by, settings + PEOPLE_PROVIDER + connection)
+        query = dict(parse_qsl(urlsplit(browse(by, "/ui/oidc/start?provider=corp", cookies)).query))
+        token = id_token(by, iss=tunnel.URL, sub="7", nonce=query["nonce"], preferred_username=name, groups=["web"])
+        pages["/token"] = json.dumps({"id_token": token, "access_token": "access"})
+        browse(by, f"/ui/oidc/callback?code=1&state={query['state']}", cookies)
+        restart_with(by, settings)
+    return cookies["__Host-qm"]
+
+
+def make(by: Author) -> None:
+    by.command(0, "user", "create", "ci", "--role", "seat_holder", "--no-password")
+    by.command(0, "user", "trust", "ci", "--provider", "jobs", "--claim", "project_id=42")
+    by.command(0, "user-group", "link", "web-team", "--provider", "corp", "--group", "web")
+
+    by.token("person", sign_in_person(by, "person"))
+    # Unlike the login, an API token is still valid when the fixture is opened.
+    by.token("person", by.do(201, "POST", "/api/v1/tokens", {"label": "command line"}, "person")["token"])
+
+
+def check(expect: Expect, by: Author) -> None:
+    by.token("new job", sign_in_job(by, 200, "42"))
+    for job in ("job", "new job"):
+        expect(f"the user of the {job}", "ci", by.do(200, "GET", "/api/v1/whoami", who=job).get("username"))
+    sign_in_job(by, 401, "43")
+
+    # The release recorded which rule granted the job's login, so the login ends with that rule.
+    by.do(200, "PUT", "/api/v1/users/ci/trust", {"rules": []})
+    by.do(401, "GET", "/api/v1/whoami", who="job")
+
+    by.token("renamed", sign_in_person(by, "renamed"))
+    identity = by.do(200, "GET", "/api/v1/whoami", who="renamed")
+    expect("a renamed person keeps their account", ("person", ["web-team"]), (identity.get("username"), identity.get("groups")))
+    by.do(403, "POST", "/api/v1/tokens", {"label": "from a restricted token"}, "person")
