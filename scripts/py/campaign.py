@@ -32,6 +32,7 @@ def arguments():
                         help="kill -9 of the leader; SIGSTOP of the leader; kill -9 of every node; bad requests of every "
                         "kind; logins that race for seats")
     parser.add_argument("--count", type=int, help="how many times (default: 20; hostile: 30000 requests; seats: 3 races)")
+    parser.add_argument("--logins", type=int, default=LOGINS, help="logins in each race for seats (default: %(default)s)")
     parser.add_argument("--nodes", type=int, default=3, help="of the cluster (default: 3)")
     parser.add_argument("--clients", type=int, default=4, help="reporting beside the measuring one (default: 4)")
     parser.add_argument("--pause", type=float, default=5.0, help="seconds that a pause lasts (default: 5)")
@@ -138,7 +139,7 @@ def campaign(options, folder):
 
 def besiege(options, folder):
     """Hostile clients only: what they are answered, and what they cost."""
-    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"])
+    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone())
     cluster = builder.up()
     try:
         hostile.campaign(cluster, options.count or HOSTILE_REQUESTS, options.clients)
@@ -148,10 +149,10 @@ def besiege(options, folder):
 
 def race(options, folder):
     """Logins that race for seats while the leader is killed."""
-    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"])
+    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone())
     cluster = builder.up()
     try:
-        seats.campaign(builder, cluster, options.count or RACES, SEATS, LOGINS, RACERS)
+        seats.campaign(builder, cluster, options.count or RACES, SEATS, options.logins, RACERS)
     finally:
         local.stop_all(cluster["nodes"])
 

@@ -5,7 +5,9 @@ tests named beside it must fail. A bug that nobody finds, or whose place is gone
 whether each still has its place: the gate does.
 """
 
+import argparse
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -425,7 +427,7 @@ def outcome(mutant, tree, target):
     try:
         for arguments in mutant.tests:
             done = subprocess.run(
-                ["cargo", "test", "--locked", "--no-fail-fast", *arguments],
+                [tree / "scripts/cargo", "test", "--locked", "--no-fail-fast", *arguments],
                 cwd=tree, env={**os.environ, "CARGO_TARGET_DIR": str(target)},
                 capture_output=True, text=True, check=False, timeout=TEST_SECONDS,
             )
@@ -441,12 +443,35 @@ def outcome(mutant, tree, target):
         path.write_text(text, encoding="utf-8")
 
 
+def reuse_dependencies(target):
+    """Copies the compiled dependencies of the regular build. Sharing its directory would leave mutated code in it."""
+    regular = PROJECT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug"
+    if target.exists() or not (regular / "deps").exists():
+        return
+    # The fingerprints come last, so that cargo does not trust an interrupted copy.
+    for name in ("deps", "build", ".fingerprint"):
+        shutil.copytree(regular / name, target / "debug" / name, symlinks=True, ignore=own_artifacts)
+
+
+def own_artifacts(folder, names):
+    """Selects this project's crates and its test programs, which have no extension."""
+    return [name for name in names if "quartermaster" in name or (Path(folder).name == "deps" and "." not in name)]
+
+
 def main():
-    wanted = sys.argv[1:]
-    if wanted == ["--places"]:
+    parser = argparse.ArgumentParser(prog="scripts/soak mutants", description=__doc__)
+    parser.add_argument("words", nargs="*", metavar="WORD", help="only the bugs whose name contains one of these")
+    parser.add_argument("--places", action="store_true", help="only check that every bug can still be put back")
+    options = parser.parse_args()
+    wanted = options.words
+    for word in wanted:
+        if not any(word in mutant.name for mutant in MUTANTS):
+            parser.error(f"no bug's name contains {word!r}")
+    if options.places:
         lost = [f"{mutant.name}: {why}" for mutant in MUTANTS if (why := misplaced(mutant, PROJECT))]
         raise SystemExit("\n".join(lost) or 0)
     target = PROJECT / "target" / "mutants"
+    reuse_dependencies(target)
     missed = 0
     with tempfile.TemporaryDirectory(prefix="quartermaster-mutants-") as folder:
         tree = Path(folder) / "tree"

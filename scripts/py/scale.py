@@ -48,6 +48,7 @@ def arguments():
     parser.add_argument("--seconds", type=float, default=2.0, help="of one measurement (default: %(default)s)")
     parser.add_argument("--settle", type=float, default=30.0,
                         help="seconds in turn before the first: what filling left to write has ended then (default: %(default)s)")
+    parser.add_argument("--warm-up", type=int, default=FIRST_REPORTS, help="reports before measuring (default: %(default)s)")
     parser.add_argument("--only-reports", action="store_true", help="no lists, restarts and new node: the cost of a report only")
     parser.add_argument("--days", type=int, help="license days that the last size gets behind it")
     parser.add_argument("--records", type=int, default=10_000_000, help="reports of these days (default: %(default)s)")
@@ -154,7 +155,7 @@ class Scale:
         began = time.monotonic()
         self.report()
         requests = CONNECTIONS * -(-self.slaves // CONNECTIONS // FILL)
-        local.wait_for("filling", 900, lambda: self.has(self.first + requests + FIRST_REPORTS))
+        local.wait_for("filling", 900, lambda: self.has(self.first + requests + self.options.warm_up))
         self.load.send_signal(signal.SIGSTOP)
         say(f"{self.slaves:,} slaves: filled in {time.monotonic() - began:.1f} s, memory {self.memory() / 1e6:,.0f} MB")
 

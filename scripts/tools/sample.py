@@ -18,8 +18,10 @@ from pathlib import Path
 from typing import Any
 
 from compat import parse_time
-from nodes import Clock, local
 from sample_sources import Sources
+from testkit.checks import Pending, wait_until
+from testkit.clock import Clock
+from testkit.legacy import local
 
 GB = 1 << 30
 DAYS = 30
@@ -191,11 +193,11 @@ class Sample:
         self.wait_for_time(moment)
 
     def wait_for_time(self, moment: datetime) -> None:
-        def is_there() -> tuple[bool, str]:
+        def is_there() -> bool | Pending:
             now = self.api.get("cluster")["time"]
-            return parse_time(now) > moment - timedelta(seconds=2), now
+            return parse_time(now) > moment - timedelta(seconds=2) or Pending(now)
 
-        local.wait_for(f"it is {moment}", 60, is_there)
+        wait_until(f"it is {moment}", is_there)
 
     def sign(self, form: str, claims: dict[str, Any], file: Path) -> Path:
         source = self.folder / "issuer" / "claims.json"

@@ -7,7 +7,7 @@ import time
 from datetime import datetime, timedelta
 from typing import Any
 
-from nodes import local
+from testkit.legacy import local
 
 GB = 1 << 30
 POLL_SECONDS = 60

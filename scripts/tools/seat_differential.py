@@ -7,7 +7,6 @@ Output lines that start with `#` only synchronize the test, and are not compared
 """
 
 import contextlib
-import json
 import os
 import re
 import resource
@@ -19,7 +18,6 @@ import sys
 import tempfile
 import termios
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -27,8 +25,10 @@ from pathlib import Path
 from signal import SIGALRM, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGSTOP, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH
 from typing import Any
 
-import nodes
-from nodes import Problem
+from testkit.checks import Problem, expect, wait_until
+from testkit.cluster import Cluster, Member, start_cluster
+from testkit.process import environment, run
+from testkit.tool import exit_on_signal, run_main, temp_dir
 
 TIMEOUT_SECONDS = 20.0
 SEATS = {"sim": 100, "full": 1, "short": 10, "short-single": 1, "a": 1, "b": 1}
@@ -62,61 +62,21 @@ os._exit(7)
 }
 
 
-def wait_for(what: str, condition: Callable[[], object], interval: float = 0.02) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise Problem(f"timed out waiting until {what}")
-        time.sleep(interval)
-
-
 def stat(pid: int) -> list[str]:
     """Returns a process's state, parent, group and session."""
     return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[:4]
 
 
-class Cluster:
-    """A single node with the seat types of `SEATS`. The seat of the type `full` is taken."""
+def install_seats(cluster: Cluster[Member]) -> None:
+    """Installs the seat types of `SEATS`, and takes the only seat of the type `full`."""
+    site = run(cluster.binary, "cluster", "site", cluster.ca).stdout.strip()
+    seats = [{"type": name, "count": count} for name, count in SEATS.items()]
+    cluster.install_licenses({"label": "seats", "sites": [site], "seats": seats})
 
-    def __init__(self, binary: Path, folder: Path) -> None:
-        self.binary, self.folder = binary, folder
-        self.node = nodes.Node(binary, folder / "data", folder / "log", None)
-        self.token = ""
-
-    def start(self) -> None:
-        password = "correct horse 7 battery"
-        (self.folder / "password").write_text(password)
-        self.command(
-            "cluster init --name test --zone Etc/UTC --node-name n1 --admin admin --admin-password-file password "
-            f"--host 127.0.0.1 --data-dir data --operator-dir operator --peer {self.node.peer} --api {self.node.api}"
-        )
-        self.node.start()
-        self.token = self.request("POST", "login", {"username": "admin", "password": password})["token"]
-        (self.folder / "token").write_text(self.token)
-        site = self.command("cluster site operator/ca.pem").strip()
-        claims = {"label": "seats", "sites": [site], "seats": [{"type": name, "count": count} for name, count in SEATS.items()]}
-        (self.folder / "claims.json").write_text(json.dumps(claims))
-        self.command("license keygen --out issuer.pem")
-        self.command("license sign --key issuer.pem --claims claims.json --out seats.lic")
-        self.request("POST", "keys", {"public_key": (self.folder / "issuer.pem.pub").read_text(), "label": "test"})
-        self.command(f"license add seats.lic --addr {self.node.api} --token-file token")
-        for name in ("short", "short-single"):
-            self.request("PATCH", f"seats/{name}", {"lease_ms": 5000})
-        self.request("POST", "sessions", {"type": "full"})
-
-    def command(self, line: str) -> str:
-        result = nodes.run(self.binary, line.split(), cwd=self.folder)
-        if result.returncode:
-            raise Problem(f"{line}: {result.stderr}")
-        return result.stdout
-
-    def request(self, method: str, path: str, body: object = None) -> Any:
-        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
-        headers["Content-Type"] = "application/json"
-        response = nodes.ask(self.node.api, method, f"/api/v1/{path}", None if body is None else json.dumps(body), headers)
-        if response.status >= 300:
-            raise Problem(f"{method} {path}: {response.text}")
-        return response.json()
+    api = cluster.members[0].connect()
+    for name in ("short", "short-single"):
+        api.call("PATCH", f"seats/{name}", {"lease_ms": 5000})
+    api.post("sessions", {"type": "full"})
 
 
 class Gate:
@@ -161,10 +121,10 @@ class Scenario:
 class Session:
     """One run of a scenario's script, in a session of its own."""
 
-    def __init__(self, cluster: Cluster, scenario: Scenario, on_terminal: bool, wrapped: bool) -> None:
-        self.cluster, self.on_terminal, self.wrapped = cluster, on_terminal, wrapped
-        self.folder = Path(tempfile.mkdtemp(dir=cluster.folder))
-        self.gate = Gate(cluster.node.api, scenario.gate) if scenario.gate and wrapped else None
+    def __init__(self, cluster: Cluster[Member], scenario: Scenario, on_terminal: bool, wrapped: bool) -> None:
+        self.node, self.on_terminal, self.wrapped = cluster.members[0], on_terminal, wrapped
+        self.folder = Path(tempfile.mkdtemp(dir=cluster.home))
+        self.gate = Gate(self.node.api, scenario.gate) if scenario.gate and wrapped else None
         self.output, self.position, self.job = "", 0, 0
         os.mkfifo(self.folder / "fifo")
         self.fifo = os.open(self.folder / "fifo", os.O_RDWR)
@@ -175,16 +135,18 @@ class Session:
             termios.tcsetattr(remote, termios.TCSANOW, settings)
         else:
             self.fd, remote = (end.detach() for end in socket.socketpair())
-        environment = {
-            "PATH": f"{cluster.folder}/bin:{os.environ['PATH']}",
+        variables = {
+            "PATH": f"{cluster.home}/bin:{os.environ['PATH']}",
             "HOME": str(self.folder),
-            "QUARTERMASTER_ADDR": self.gate.url if self.gate else cluster.node.api,
-            "QUARTERMASTER_TOKEN_FILE": str(cluster.folder / "token"),
+            "QUARTERMASTER_ADDR": self.gate.url if self.gate else self.node.api,
+            "QUARTERMASTER_TOKEN_FILE": cluster.token_file,
             "CLIENT": self.folder.name,
             "RUN": f"qm seat run {scenario.seats} --client {self.folder.name} --" if wrapped else scenario.bare_prefix,
         }
         command = ["setsid", *(["--ctty"] if on_terminal else []), "bash", "--norc", "-c", scenario.script]
-        self.shell = subprocess.Popen(command, stdin=remote, stdout=remote, stderr=remote, cwd=self.folder, env=environment)
+        self.shell = subprocess.Popen(
+            command, stdin=remote, stdout=remote, stderr=remote, cwd=self.folder, env=environment(env=variables)
+        )
         os.close(remote)
 
     def read(self, seconds: float) -> bool:
@@ -195,7 +157,7 @@ class Session:
         self.output += data.decode(errors="replace").replace("\r", "")
         return bool(data)
 
-    def expect(self, pattern: str) -> re.Match[str]:
+    def read_until(self, pattern: str) -> re.Match[str]:
         while not (found := re.compile(pattern).search(self.output, self.position)):
             if not self.read(TIMEOUT_SECONDS):
                 raise Problem(f"no output matches {pattern!r}")
@@ -204,19 +166,19 @@ class Session:
 
     def running(self) -> int:
         """Waits for the program to start. Returns the id of the process that the script has started."""
-        self.job = int(self.expect(r"# job (\d+)\n")[1])
+        self.job = int(self.read_until(r"# job (\d+)\n")[1])
         if not self.wrapped:
             return self.job
         supervisor = self.job
         while not Path(f"/proc/{supervisor}/cmdline").read_bytes().startswith(b"seat-supervisor"):
             supervisor = int(stat(supervisor)[1])
-        wait_for("the supervisor has its own group", lambda: os.getpgid(supervisor) == supervisor)
+        wait_until("the supervisor has its own group", lambda: os.getpgid(supervisor) == supervisor, TIMEOUT_SECONDS)
         return int(stat(supervisor)[1])
 
     def waiting(self) -> None:
         """Waits for the phase that the scenario is about, in which the program is not running."""
         if not self.gate:
-            self.expect("# waiting|waiting in the queue")
+            self.read_until("# waiting|waiting in the queue")
         elif not self.gate.reached.wait(TIMEOUT_SECONDS):
             raise Problem("no request reached the gate")
 
@@ -245,7 +207,7 @@ class Session:
                 os.kill(pid, number)
 
     def seats(self) -> list[Any]:
-        sessions = self.cluster.request("GET", "sessions")["items"]
+        sessions = self.node.connect().call("GET", "sessions")["items"]
         return [seat for seat in sessions if seat["client"].startswith(self.folder.name)]
 
     def result(self) -> list[str]:
@@ -256,7 +218,7 @@ class Session:
         while self.read(0):
             pass
         if self.wrapped and status == -SIGKILL:
-            wait_for("the seat is returned", lambda: not self.seats())
+            wait_until("the seat is returned", lambda: not self.seats(), TIMEOUT_SECONDS)
         elif self.wrapped and self.seats():
             raise Problem("a seat or a position in the queue was not returned")
         return [line for line in self.output.split("\n") if not NOT_COMPARED.search(line)] + [f"exit {status}"]
@@ -282,10 +244,10 @@ def send_signals(target: str, numbers: tuple[int, ...]) -> Callable[[Session], N
                 os.kill(session.shell.pid, number)
             else:
                 session.signal_all(number)
-            session.expect(f"got {number:d}\n")
+            session.read_until(f"got {number:d}\n")
             # Signals are forwarded in order, so a duplicate would arrive before this one.
             os.kill(command, SIGUSR1)
-            session.expect(f"got {SIGUSR1:d}\n")
+            session.read_until(f"got {SIGUSR1:d}\n")
         os.kill(command, SIGUSR2)
 
     return drive
@@ -298,7 +260,7 @@ def interrupt_program(session: Session) -> None:
 
 def interrupt_and_proceed(session: Session) -> None:
     interrupt_program(session)
-    session.expect("# interrupted")
+    session.read_until("# interrupted")
     session.proceed()
 
 
@@ -311,7 +273,7 @@ def signal_while_waiting(number: int) -> Callable[[Session], None]:
             os.killpg(session.shell.pid, number)
         if session.gate and session.gate.prefix == b"DELETE":
             # The terminal sends its signal asynchronously.
-            session.expect("# interrupted")
+            session.read_until("# interrupted")
             session.gate.opened.set()
 
     return drive
@@ -325,7 +287,7 @@ def let_child_finish(session: Session) -> None:
 def stop_and_continue(session: Session) -> None:
     session.running()
     session.type("\x1a")
-    session.expect("stopped")
+    session.read_until("stopped")
     session.type("\n")
     session.proceed()
 
@@ -339,10 +301,10 @@ def ignore_ctrl_z(session: Session) -> None:
 def terminate_stopped_job(session: Session) -> None:
     command = session.running()
     os.killpg(os.getpgid(command), SIGSTOP)
-    wait_for("the program is stopped", lambda: stat(session.job)[0] == "T")
+    wait_until("the program is stopped", lambda: stat(session.job)[0] == "T", TIMEOUT_SECONDS)
     for number in (SIGTERM, SIGCONT):
         os.killpg(os.getpgid(command), number)
-    session.expect("got")
+    session.read_until("got")
     os.kill(command, SIGUSR2)
 
 
@@ -350,12 +312,12 @@ def suspend_beyond_lease(session: Session, lose_seat: bool = False) -> None:
     session.running()
     session.signal_all(SIGSTOP)
     if session.wrapped:
-        wait_for("the lease expires", lambda: not session.seats(), interval=0.2)
+        wait_until("the lease expires", lambda: not session.seats(), TIMEOUT_SECONDS, interval=0.2)
     if lose_seat:
-        session.cluster.request("POST", "sessions", {"type": "short-single"})
+        session.node.connect().call("POST", "sessions", {"type": "short-single"})
     session.signal_all(SIGCONT)
     if session.wrapped:
-        session.expect("quartermaster: ")
+        session.read_until("quartermaster: ")
     if not lose_seat:
         session.proceed()
 
@@ -368,18 +330,18 @@ def hang_up(session: Session) -> None:
 
 def release_seat(session: Session) -> None:
     session.running()
-    session.cluster.request("POST", f"sessions/{session.seats()[0]['seat']}/release", {})
+    session.node.connect().call("POST", f"sessions/{session.seats()[0]['seat']}/release", {})
     if session.on_terminal:
-        session.expect("quartermaster: error")
+        session.read_until("quartermaster: error")
 
 
 def free_both_types(session: Session) -> None:
-    taken = [session.cluster.request("POST", "sessions", {"type": name})["seat"] for name in "ab"]
+    taken = [session.node.connect().call("POST", "sessions", {"type": name})["seat"] for name in "ab"]
     session.proceed()
-    session.expect("waiting in the queue")
-    session.expect("waiting in the queue")
+    session.read_until("waiting in the queue")
+    session.read_until("waiting in the queue")
     for seat in taken:
-        session.cluster.request("DELETE", f"sessions/{seat}")
+        session.node.connect().call("DELETE", f"sessions/{seat}")
 
 
 def scenarios() -> Iterator[Scenario]:
@@ -389,7 +351,7 @@ def scenarios() -> Iterator[Scenario]:
 
     # These wait for a lease or a heartbeat, so they start first.
     yield Scenario("suspended: beyond the lease", "$RUN work" + status, suspend_beyond_lease, seats="short")
-    licensed = "short --issuer ../issuer.pem.pub --released 2020-01-01"
+    licensed = "short --issuer ../issuer/first.pub --released 2020-01-01"
     yield Scenario("suspended: beyond the proof", "$RUN work" + status, suspend_beyond_lease, pipe, licensed)
     yield Scenario(
         "suspended: seat is taken meanwhile",
@@ -473,7 +435,7 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("releasing: Ctrl-C", script + loop.format("true"), drive, bare_prefix="idle-after", gate=b"DELETE")
 
 
-def observe(cluster: Cluster, scenario: Scenario, on_terminal: bool, wrapped: bool) -> list[str]:
+def observe(cluster: Cluster[Member], scenario: Scenario, on_terminal: bool, wrapped: bool) -> list[str]:
     with contextlib.closing(Session(cluster, scenario, on_terminal, wrapped)) as session:
         try:
             scenario.drive(session)
@@ -482,7 +444,7 @@ def observe(cluster: Cluster, scenario: Scenario, on_terminal: bool, wrapped: bo
             raise Problem(f"{'under seat run' if wrapped else 'bare'}: {error}; output: {session.output!r}") from error
 
 
-def compare(cluster: Cluster, scenario: Scenario, on_terminal: bool) -> str | None:
+def compare(cluster: Cluster[Member], scenario: Scenario, on_terminal: bool) -> str | None:
     """Returns a description of the difference, if there is one."""
     name = f"{scenario.name} ({'terminal' if on_terminal else 'no terminal'})"
     try:
@@ -493,32 +455,27 @@ def compare(cluster: Cluster, scenario: Scenario, on_terminal: bool) -> str | No
     return None if actual == expected else f"{name}: expected {expected}, got {actual}"
 
 
-def main(binary: Path, names: list[str]) -> int:
+def main(binary: Path, names: list[str]) -> None:
     # The scenarios would inherit signals that are ignored, as in a background job.
     for number in (SIGHUP, SIGINT, SIGQUIT, SIGTERM):
-        signal.signal(number, nodes.ended)
+        signal.signal(number, exit_on_signal)
     for number in (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU):
         signal.signal(number, signal.SIG_DFL)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     selected = [scenario for scenario in scenarios() if not names or any(name in scenario.name for name in names)]
     cases = [(scenario, on_terminal) for scenario in selected for on_terminal in scenario.terminals]
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
+    with temp_dir() as folder, start_cluster(folder, 1, binary=binary) as cluster:
         (folder / "bin").mkdir()
         (folder / "bin/qm").symlink_to(binary)
         for program, text in PROGRAMS.items():
             (folder / "bin" / program).write_text(text)
             (folder / "bin" / program).chmod(0o755)
-        cluster = Cluster(binary, folder)
-        try:
-            cluster.start()
-            with ThreadPoolExecutor(max_workers=12) as pool:
-                differences = [text for text in pool.map(lambda case: compare(cluster, *case), cases) if text]
-        finally:
-            cluster.node.kill()
+        install_seats(cluster)
+        with ThreadPoolExecutor(max_workers=12) as pool:
+            differences = [text for text in pool.map(lambda case: compare(cluster, *case), cases) if text]
     print(*differences, f"{len(cases) - len(differences)} of {len(cases)} cases match", sep="\n")
-    return 1 if differences or not cases else 0
+    expect(cases and not differences, "there are cases, and all of them match")
 
 
 if __name__ == "__main__":
-    sys.exit(main(Path(sys.argv[1]).resolve(), sys.argv[2:]))
+    run_main(lambda: main(Path(sys.argv[1]).resolve(), sys.argv[2:]))

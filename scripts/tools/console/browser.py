@@ -7,25 +7,19 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from nodes import Problem, local
 from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webelement import WebElement
+from testkit.checks import Problem, wait_until
+from testkit.legacy import local
+from testkit.process import environment
 
-PATIENCE_SECONDS = 90
+PAGE_SECONDS = 90
+# A condition raises these if the page or the leader changes while it is evaluated.
+TRANSIENT = (WebDriverException, local.Refused)
 FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-networking disable-component-update disable-sync"
 WIDE, PHONE = 1360, 390
-
-
-def until(what: str, holds: Callable[[], object]) -> None:
-    def check() -> tuple[bool, str]:
-        try:
-            return bool(holds()), "no"
-        except (WebDriverException, local.Refused) as error:  # the page or the leader changed meanwhile
-            return False, str(error)
-
-    local.wait_for(what, PATIENCE_SECONDS, check)
 
 
 class Browser:
@@ -46,8 +40,8 @@ class Browser:
         scripts = {"profile.managed_default_content_settings.javascript": 1 if script else 2}
         options.add_experimental_option("prefs", {"download.default_directory": str(downloads), **scripts})
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-        self.driver: Any = webdriver.Chrome(options, webdriver.ChromeService(driver))
-        self.driver.set_script_timeout(PATIENCE_SECONDS)
+        self.driver: Any = webdriver.Chrome(options, webdriver.ChromeService(driver, env=environment()))
+        self.driver.set_script_timeout(PAGE_SECONDS)
         self.look(WIDE, "light")
 
     def look(self, width: int, scheme: str) -> None:
@@ -92,7 +86,12 @@ class Browser:
         loaded = "return document.readyState == 'complete' && performance.timeOrigin"
         before = self.driver.execute_script(loaded)
         how()
-        until("the next page", lambda: self.driver.execute_script(loaded) not in (False, before))
+        wait_until(
+            "the next page has loaded",
+            lambda: self.driver.execute_script(loaded) not in (False, before),
+            PAGE_SECONDS,
+            ignore=TRANSIENT,
+        )
 
     def press(self, text: str, row: str = "") -> None:
         """Follows a link or presses a button, in the row with some text if one is given."""

@@ -1,18 +1,22 @@
 """The console in a real browser, against three real nodes: one operator's day, step by step."""
 
-import argparse
 import contextlib
 import os
-import sys
-import tempfile
+from datetime import datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from nodes import local, say
+from compat import UTC
 from selenium.webdriver import ActionChains, Keys
+from testkit.checks import expect, say, wait_until
+from testkit.client import PASSWORD
+from testkit.clock import Clock
+from testkit.cluster import start_cluster
+from testkit.legacy import local
+from testkit.tool import temp_dir
 
-from console.browser import PHONE, WIDE, Browser, until
-from console.estate import GB, PASSWORD, Estate
+from console.browser import PAGE_SECONDS, PHONE, TRANSIENT, WIDE, Browser
+from console.estate import GB, USER_PASSWORD, Estate
 
 SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
 SCREENS += ["statement?period=this-month&cost=1200", "renewals?period=this-month&within=400"]
@@ -27,7 +31,7 @@ class Day:
         self.faults: list[str] = []
 
     def open(self, page: str) -> None:
-        self.browser.driver.get(f"{self.estate.nodes[0]['api']}/ui/{page}")
+        self.browser.driver.get(f"{self.estate.nodes[0].api}/ui/{page}")
 
     def inspect(self, name: str) -> None:
         """Checks the page that is open in each look."""
@@ -38,7 +42,7 @@ class Day:
                 self.browser.screenshot(self.screenshots / f"{name}-{look}.png")
 
     def sign_in(self) -> None:
-        self.browser.fill({"User name": "admin", "Password": self.estate.builder.admin["password"]})
+        self.browser.fill({"User name": "admin", "Password": PASSWORD})
         self.browser.press("Sign in")
 
     def send(self, values: dict[str, str], *buttons: str) -> None:
@@ -49,7 +53,7 @@ class Day:
 
     def begin(self) -> None:
         """signs in at a new cluster"""
-        self.browser.driver.get(self.estate.nodes[0]["api"])
+        self.browser.driver.get(self.estate.nodes[0].api)
         self.browser.fill({"User name": "admin", "Password": "not the password"})
         self.browser.press("Sign in")
         self.browser.sees("Invalid user name or password")
@@ -60,7 +64,12 @@ class Day:
         (cookie,) = self.browser.driver.get_cookies()
         assert (cookie["name"], cookie["secure"], cookie["httpOnly"]) == ("__Host-qm", True, True), cookie
         self.estate.live()
-        until("the page says that its session has ended", lambda: "Your session has expired" in self.browser.text())
+        wait_until(
+            "the page says that its session has ended",
+            lambda: "Your session has expired" in self.browser.text(),
+            PAGE_SECONDS,
+            ignore=TRANSIENT,
+        )
         self.browser.press("Reload")
         self.sign_in()
         self.browser.sees("Needs attention", "over its quota", "1 waiting", "Acme volume")
@@ -104,7 +113,7 @@ class Day:
         self.inspect("install")
         assert self.estate.api().get("stacks/enterprise")["quota_bytes"] == 500 * GB
         self.send({"Reason": "order 4711"}, "Install license")
-        assert self.estate.api(self.estate.nodes[2]).get("stacks/enterprise")["quota_bytes"] == 800 * GB
+        assert self.estate.nodes[2].connect().get("stacks/enterprise")["quota_bytes"] == 800 * GB
         self.browser.press("See the record")
         self.browser.sees("order 4711")
 
@@ -167,7 +176,7 @@ class Day:
             second.open("")
             browser.fill({"User name": "second", "Password": one_time})
             browser.press("Sign in")
-            browser.fill({"Password": one_time, "New password": PASSWORD, "Confirm new password": PASSWORD})
+            browser.fill({"Password": one_time, "New password": USER_PASSWORD, "Confirm new password": USER_PASSWORD})
             browser.press("Sign in")
             for day, slave in ((self, "web-4"), (second, "web-5")):
                 day.open("do/edit-pool?name=web")
@@ -205,7 +214,7 @@ class Day:
         assert "of 140 GB" not in self.browser.text()
         ActionChains(self.browser.driver).send_keys(Keys.TAB, Keys.ENTER, Keys.TAB).perform()
         self.estate.api().post("usage", self.estate.report("newcomer", 7 * GB))
-        until("the report shows", lambda: "\n7 GB of 450 GB" in self.browser.text())
+        wait_until("the report shows", lambda: "\n7 GB of 450 GB" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
         assert self.browser.driver.switch_to.active_element.text == "New pool"
 
     def release(self) -> None:
@@ -237,7 +246,7 @@ class Day:
             assert "Pause updates" not in browser.text()
             browser.press("Unlock", row="Locked out")
             plain.send({}, "Unlock user")
-        assert self.estate.api().post("login", {"username": "reviewer-1", "password": PASSWORD})["token"]
+        assert self.estate.api().post("login", {"username": "reviewer-1", "password": USER_PASSWORD})["token"]
 
     def create_tokens(self) -> None:
         """creates a restricted token, and with the password an unrestricted one"""
@@ -250,7 +259,7 @@ class Day:
         self.browser.press("Create token")
         self.browser.sees("requires your password")
         self.inspect("create-token")
-        self.browser.fill({"Your password": self.estate.builder.admin["password"]})
+        self.browser.fill({"Your password": PASSWORD})
         self.browser.press("Create token")
         self.browser.sees("Your new token")
         tokens = self.estate.api().get("tokens?search=nightly")["items"]
@@ -258,7 +267,6 @@ class Day:
 
     def download(self) -> None:
         """downloads files that the command line verifies"""
-        builder = self.estate.builder
         for action, ending, command in (
             ("back-up", "backup", "backup verify"),
             ("true-up", "report", "report verify"),
@@ -266,10 +274,15 @@ class Day:
         ):
             self.open(f"do/{action}")
             self.browser.find("//main//button").click()
-            builder.run(*command.split(), self.downloaded(ending), *builder.client())
+            self.estate.cluster.command(*command.split(), self.downloaded(ending))
 
     def downloaded(self, ending: str) -> Path:
-        until(f"the {ending} is saved", lambda: any(file.stat().st_size for file in self.estate.folder.glob(f"*.{ending}")))
+        wait_until(
+            f"the {ending} is saved",
+            lambda: any(file.stat().st_size for file in self.estate.folder.glob(f"*.{ending}")),
+            PAGE_SECONDS,
+            ignore=TRANSIENT,
+        )
         return next(self.estate.folder.glob(f"*.{ending}"))
 
     def odd_names(self) -> None:
@@ -282,10 +295,10 @@ class Day:
             self.open(page)
             self.browser.sees(ODD_NAMES[0])
             self.inspect(f"odd-{page.partition('?')[0] or 'today'}")
-        target = f"{self.estate.nodes[0]['api']}/ui/do/delete-pool?name=web"
+        target = f"{self.estate.nodes[0].api}/ui/do/delete-pool?name=web"
         form = f'<form method="post" action="{target}"><input name="_confirmed" value="web"><button>Win</button></form>'
         # another port of the same host gets the cookie sent along
-        self.browser.driver.get(f"{self.estate.nodes[1]['api']}/livez")
+        self.browser.driver.get(f"{self.estate.nodes[1].api}/livez")
         self.browser.driver.execute_script("document.body.innerHTML = arguments[0]", form)
         self.browser.press("Win")
         self.browser.sees("did not come from the console")
@@ -297,18 +310,28 @@ class Day:
         self.send({}, "Make leader")
         self.open("do/create-pool")
         self.browser.fill({"Name": "failover", "Quota": "1GB"})
-        self.estate.kill(self.estate.nodes[1])
+        self.estate.nodes[1].kill()
         self.send({}, "Create pool")
         assert len(self.estate.api().get("journal?object=failover")["records"]) == 1
         self.open("")
-        until("the next step shows", lambda: "Start the node or repair its network" in self.browser.text())
+        wait_until(
+            "the next step shows",
+            lambda: "Start the node or repair its network" in self.browser.text(),
+            PAGE_SECONDS,
+            ignore=TRANSIENT,
+        )
 
     def lose_majority(self) -> None:
         """loses the majority, signs in all the same, and goes on when it is back"""
         self.open("do/create-pool")
         self.browser.fill({"Name": "patient", "Quota": "1GB"})
-        self.estate.kill(self.estate.nodes[2])
-        until("the majority is lost", lambda: "quorum_lost_ms" in self.estate.api().get("cluster?consistency=stale"))
+        self.estate.nodes[2].kill()
+        wait_until(
+            "the majority is lost",
+            lambda: "quorum_lost_ms" in self.estate.api().get("cluster?consistency=stale"),
+            PAGE_SECONDS,
+            ignore=TRANSIENT,
+        )
         self.browser.press("Create pool")
         self.browser.sees("not possible until")
         form = self.browser.driver.current_window_handle
@@ -328,7 +351,8 @@ class Day:
         self.inspect("no-majority")
         self.browser.driver.close()
         self.browser.driver.switch_to.window(form)
-        self.estate.restart()
+        self.estate.cluster.start_all()
+        self.estate.cluster.command("journal", "verify")
         self.browser.press("Create pool")
         self.sign_in()
         self.send({}, "Create pool")
@@ -336,20 +360,15 @@ class Day:
 
     def replace_node(self) -> None:
         """removes a node, and promotes the one that takes its place"""
-        builder, node = self.estate.builder, self.estate.nodes[2]
         self.open("cluster")
         self.browser.press("Remove", row="n3")
         self.send({"Type": "n3"}, "Remove node")
-        self.estate.kill(node)
-        Path(node["data_dir"]).rename(self.estate.folder / "removed")
-        ticket, where = self.estate.folder / "ticket", ["--peer", node["peer"], "--api", node["api"]]
-        builder.run("cluster", "ticket", "--operator-dir", builder.operator, "--out", ticket, "--host", "n4", *builder.client())
-        builder.run("cluster", "join", "--ticket", ticket, "--data-dir", node["data_dir"], "--node-name", "n4", *where)
-        local.wait_ready(node, local.start(node))
-        until("the learner shows", lambda: "Learner" in self.browser.text())
+        self.estate.nodes[2].kill()
+        self.estate.cluster.add_learner()
+        wait_until("the learner shows", lambda: "Learner" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
         self.browser.press("Promote", row="n4")
         self.send({}, "Promote node")
-        until("it votes", lambda: "3 of 3" in self.browser.text())
+        wait_until("it votes", lambda: "3 of 3" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
 
     def end(self) -> None:
         """signs out"""
@@ -366,26 +385,17 @@ STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.crea
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/soak browser", description=__doc__)
-    parser.add_argument("--screenshots", type=Path, metavar="DIR", help="saves each page in light, dark and as on a phone")
-    options = parser.parse_args()
-    if options.screenshots:
-        options.screenshots.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="quartermaster-console-") as folder, contextlib.ExitStack() as stack:
-        estate = Estate(Path(folder), os.path.abspath(os.environ["QUARTERMASTER_BIN"]))
-        stack.callback(local.stop_all, estate.nodes)
-        estate.up()
-        browser = Browser(estate.folder)
+def check(screenshots: Path | None) -> None:
+    with temp_dir() as folder, contextlib.ExitStack() as stack:
+        clock = Clock(folder / "clock", datetime.now(UTC))
+        estate = Estate(stack.enter_context(start_cluster(folder, clock=clock, tls=True)))
+        browser = Browser(folder)
         stack.enter_context(browser.driver)
-        day = Day(estate, browser, options.screenshots)
+
+        day = Day(estate, browser, screenshots)
         for step in STEPS:
             say(f"the operator {step.__doc__}")
             step(day)
-    if day.faults:
-        sys.exit("\n".join(day.faults))
+
+    expect(not day.faults, "\n".join(["no page has a fault", *day.faults]))
     print(f"console: {len(STEPS)} passed, 0 failed")
-
-
-if __name__ == "__main__":
-    main()

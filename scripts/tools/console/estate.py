@@ -1,16 +1,15 @@
 """Three nodes with a made-up past, so that every screen of the console has something to show."""
 
 import contextlib
-import json
 import random
-import signal
 from collections import Counter
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 from compat import UTC
-from nodes import Clock, local
+from testkit.cluster import Cluster, Member
+from testkit.legacy import local
 
 GB = 1 << 30
 DAYS = 9
@@ -18,28 +17,26 @@ POOLS = {"web": (200, "access_log"), "databases": (150, "audit"), "batch": (60, 
 """Each pool's quota in GB, and what its slaves index."""
 HOUR = 22
 """When slaves report. The last day stays there, and does not end during a test."""
-PASSWORD = "a password for tests"
+USER_PASSWORD = "a password for tests"
 
 
 class Estate:
-    def __init__(self, folder: Path, binary: str) -> None:
-        self.folder = folder
-        self.builder = local.Builder(folder, 3, False, binary, name="eu-1")
-        self.nodes: list[dict[str, Any]] = self.builder.nodes
+    def __init__(self, cluster: Cluster[Member]) -> None:
+        self.cluster = cluster
+        self.folder = cluster.home
+        self.nodes = cluster.members
+        self.client = cluster.client()
         self.sequences: Counter[str] = Counter()
+        # The console's first pages show a cluster that trusts an issuer, but has no license yet.
+        cluster.install_licenses()
 
-    def up(self) -> None:
-        self.cluster = self.builder.up(empty=True)
-        self.token = self.builder.api(self.nodes[0]).post("tokens", {"label": "automation"})["token"]
-
-    def api(self, node: dict[str, Any] | None = None) -> Any:
-        return local.Api((node or self.nodes[0])["api"], self.builder.ca_file, self.token, timeout=60)
+    def api(self) -> Any:
+        return self.nodes[0].connect()
 
     def sign(self, claims: dict[str, object]) -> Path:
-        source, signed = self.folder / "claims.json", self.folder / "signed.lic"
-        source.write_text(json.dumps({"owner": "Acme", **claims}), encoding="utf-8")
-        self.builder.run("license", "sign", "--key", self.cluster["issuer_keys"]["ed25519"], "--claims", source, "--out", signed)
-        return signed
+        self.client.sign("signed", {"owner": "Acme", **claims})
+        self.client.check()
+        return self.folder / "licenses/signed.license"
 
     def report(self, slave: str, size: int, sourcetype: str = "syslog") -> dict[str, object]:
         self.sequences[slave] += 1
@@ -56,14 +53,10 @@ class Estate:
         slaves = {pool: [f"{pool}-{number}" for number in (1, 2, 3)] for pool in POOLS}
         for pool, (quota, _) in POOLS.items():
             self.api().post("pools", {"name": pool, "stack": "enterprise", "quota": quota * GB, "slaves": slaves[pool]})
-        clock = Clock(self.folder / "clock", datetime.now(UTC))
-        local.stop_all(self.nodes)
-        for node in self.nodes:
-            node["env"] = clock.environment
-        self.restart()
         chance = random.Random(1)
         for day in range(DAYS):
-            self.go_to(clock, first + timedelta(days=day, hours=HOUR))
+            self.client.clock.set(first + timedelta(days=day, hours=HOUR))
+            self.client.wait_for_clock()
             reports = []
             for pool, (quota, sourcetype) in POOLS.items():
                 share = (0.5 + day * day / 50 if pool == "batch" else 0.7) * quota * GB / len(slaves[pool])
@@ -71,31 +64,12 @@ class Estate:
             self.api().post("usage", {"reports": reports})
         self.take_seats()
 
-    def go_to(self, clock: Clock, moment: datetime) -> None:
-        def is_there() -> tuple[bool, str]:
-            day = self.api().get("cluster")["day"]
-            return day == moment.date().isoformat(), day
-
-        clock.set(moment)
-        local.wait_for(f"it is {moment}", 60, is_there)
-
     def take_seats(self) -> None:
         """Three hold one, the fourth waits, and the fifth is refused."""
         self.api().call("PATCH", "seats/review", {"lease_ms": 3_600_000, "place_ms": 3_600_000})
         for number in range(1, 6):
             name = f"reviewer-{number}"
-            self.api().post("users", {"name": name, "password": PASSWORD, "roles": ["seat_holder"]})
-            api = local.login(self.nodes[0]["api"], self.builder.ca_file, {"username": name, "password": PASSWORD})
+            self.api().post("users", {"name": name, "password": USER_PASSWORD, "roles": ["seat_holder"]})
+            api = local.login(self.nodes[0].api, self.cluster.ca, {"username": name, "password": USER_PASSWORD})
             with contextlib.suppress(local.Refused):
                 api.post("sessions", {"type": "review", "queue": number == 4, "client": f"desk-{number}"})
-
-    def kill(self, node: dict[str, Any]) -> None:
-        local.send(node["pid"], signal.SIGKILL)
-        local.stop_all([node])
-
-    def restart(self) -> None:
-        """Starts the nodes that are down."""
-        for node in self.nodes:
-            if not local.processes(node):
-                local.start(node)
-        local.wait_alike(self.cluster)

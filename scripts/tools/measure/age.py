@@ -6,24 +6,18 @@ import argparse
 import csv
 import io
 import os
-import subprocess
-import sys
 import tarfile
-import tempfile
 import time
-from collections.abc import Callable
-from datetime import datetime
 from pathlib import Path
 
-from author import PASSWORD, Author
-from compat import UTC
-from harness import Cluster, Member
-from nodes import Clock, Node, Problem, ask, local, run, say
+from testkit.checks import Problem, expect, say, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.node import SLOW_ELECTIONS, Node, current_binary
+from testkit.process import compile_library, run
+from testkit.tool import run_main, temp_dir
+from testkit.web import request
 
-from measure.lists import install_license
-
-# Elections are to happen where the test asks for them, also on a busy machine.
-TIMERS = ["--heartbeat-ms", 150, "--election-min-ms", 1000, "--election-max-ms", 2000]
 SLAVES = 20
 # The most files that released versions accept in a snapshot.
 RELEASED_FILES = 10_000
@@ -32,7 +26,7 @@ FLUSHES = "quartermaster_db_flush_duration_seconds"
 
 
 def metric(node: Node, name: str) -> float:
-    lines = ask(node.metrics, "GET", "/metrics").text.splitlines()
+    lines = request(node.metrics, "GET", "/metrics").text.splitlines()
     return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
 
 
@@ -40,12 +34,8 @@ def tables(node: Node) -> int:
     return sum(name.endswith(".sst") for name in os.listdir(node.data / "state"))
 
 
-def until(what: str, holds: Callable[[], bool], seconds: int = 300) -> None:
-    local.wait_for(what, seconds, lambda: (holds(), "not yet"))
-
-
 def wait_until_merged(node: Node) -> None:
-    until("its tables are merged", lambda: tables(node) < MAX_TABLES)
+    wait_until("its tables are merged", lambda: tables(node) < MAX_TABLES, 300)
 
 
 class Workload:
@@ -53,30 +43,22 @@ class Workload:
 
     def __init__(self, cluster: Cluster[Member]) -> None:
         self.cluster, self.home, self.nodes = cluster, cluster.home, cluster.members
-        self.by = Author(self.nodes[0], Clock(self.home / "clock", datetime.now(UTC)), self.home)
-        self.hurry = Clock(self.home / "clock", datetime.now(UTC))
-        self.hurry.environment = {"LD_PRELOAD": str(self.home / "hurry.so")}
+        self.client = cluster.client()
+        self.hurry = compile_library(Path(__file__).with_name("hurry.c"), self.home)
         self.reports = self.used = self.sessions = self.most_tables = 0
-        subprocess.run(
-            ["gcc", "-shared", "-fPIC", "-O2", "-o", self.home / "hurry.so", Path(__file__).with_name("hurry.c")], check=True
-        )
-        install_license(self.by)
-        self.by.install(201, "seats", {"label": "Seats", "seats": [{"type": "review", "count": 5}]})
-
-    def check(self) -> None:
-        if self.by.surprises:
-            raise Problem("\n".join(self.by.surprises))
+        cluster.install_licenses(LARGE_LICENSE, {"label": "Seats", "seats": [{"type": "review", "count": 5}]})
 
     def restart(self, node: Node, hurried: bool) -> float:
-        """Kills a node and starts it again; the seconds until it is ready."""
+        """Kills and restarts a node, and returns the seconds until it is ready."""
         node.kill()
-        node.clock, began = self.hurry if hurried else None, time.monotonic()
+        node.wrapper = ["env", f"LD_PRELOAD={self.hurry}"] if hurried else []
+        began = time.monotonic()
         node.start(300)
         return time.monotonic() - began
 
     def report(self, rows: list[dict[str, object]]) -> None:
         body = {"slave": f"s{self.reports % SLAVES}", "sequence": self.reports // SLAVES + 1, "rows": rows}
-        until("a report counts", lambda: self.by.ask("POST", "/api/v1/usage", body).status == 200)
+        wait_until("a report counts", lambda: self.client.request("POST", "/api/v1/usage", body).status == 200, 300)
         self.reports += 1
         self.used += sum(int(str(row["bytes"])) for row in rows)
 
@@ -84,12 +66,12 @@ class Workload:
         """A report, and now and then a seat or a login."""
         self.report([{"bytes": 1 + self.reports % 1000, "sourcetype": "syslog"}])
         if self.reports % 4 == 0:
-            session = self.by.do(201, "POST", "/api/v1/sessions", {})
-            self.by.do(204, "DELETE", f"/api/v1/sessions/{session.get('seat')}")
+            session = self.client.call(201, "POST", "/api/v1/sessions", {})
+            self.client.call(204, "DELETE", f"/api/v1/sessions/{session.get('seat')}")
             self.sessions += 1
         if self.reports % 200 == 0:
-            self.by.do(200, "POST", "/api/v1/login", {"username": "admin", "password": PASSWORD}, "nobody")
-        self.check()
+            self.client.call(200, "POST", "/api/v1/login", {"username": "admin", "password": PASSWORD}, "nobody")
+        self.client.check()
 
     def trickle(self, seconds: float) -> None:
         end = time.monotonic() + seconds
@@ -102,19 +84,19 @@ class Workload:
         """Goes on until each node has flushed so often; begins with restarts and a hand-over."""
         for node in self.nodes:
             self.restart(node, hurried=True)
-        self.by.command(0, "cluster", "transfer", 1 + election % 3)
+        self.client.command(0, "cluster", "transfer", 1 + election % 3)
         while min(metric(node, f"{FLUSHES}_count") for node in self.nodes) < flushes:
             for _ in range(100):
                 self.step()
                 time.sleep(0.002)
             self.most_tables = max(self.most_tables, *map(tables, self.nodes))
 
-    def measure(self, when: str) -> None:
+    def measure(self, when: str, seconds: int) -> None:
         """Prints the figures of the first node. Times are taken with the real clock."""
         node = self.nodes[0]
         memory, descriptors = metric(node, "process_resident_memory_bytes"), metric(node, "process_open_fds")
         restart = [self.restart(each, hurried=False) for each in reversed(self.nodes)][-1]
-        self.trickle(30)
+        self.trickle(seconds)
         flush = metric(node, f"{FLUSHES}_sum") / metric(node, f"{FLUSHES}_count")
         sizes = [file.stat().st_size for file in (node.data / "state").iterdir() if file.exists()]
         files = sum(len(names) for _, _, names in os.walk(node.data))
@@ -135,11 +117,11 @@ class Workload:
 
     def check_use(self, node: Node) -> None:
         """A node's true-up report must have what was acknowledged."""
-        by, report = Author(node, self.by.clock, self.home), self.home / f"{node.data.name}.report"
-        by.surprises = self.by.surprises
-        by.command(0, "report", "make", "--out", report)
-        by.offline(0, "report", "verify", report, "--ca", self.home / "operator" / "ca.pem")
-        self.check()
+        client, report = Client(node, self.home), self.home / f"{node.data.name}.report"
+        client.failures = self.client.failures
+        client.command(0, "report", "make", "--out", report)
+        client.offline(0, "report", "verify", report, "--ca", self.home / "operator" / "ca.pem")
+        self.client.check()
         found = column_sum(report, "stack-days.csv", "used_bytes"), column_sum(report, "seat-days.csv", "granted")
         if found != (self.used, self.sessions):
             raise Problem(f"{node.data.name} reports {found} bytes and sessions, not {self.used} and {self.sessions}")
@@ -149,20 +131,18 @@ class Workload:
         if "snapshot installed" not in node.log.read_text(encoding="utf-8"):
             raise Problem("the new node got no snapshot")
         self.check_use(node)
-        self.by.command(0, "journal", "verify")
-        self.check()
+        self.client.command(0, "journal", "verify")
+        self.client.check()
         say(f"a node joined by snapshot, with {tables(node)} tables")
 
     def restore(self) -> None:
-        backup, operator = self.home / "backup.tar", self.home / "operator"
-        self.by.command(0, "backup", "save", backup)
+        backup = self.home / "backup.tar"
+        self.client.command(0, "backup", "save", backup)
         for old in self.nodes:
             old.stop()
-        node = Member(self.cluster, len(self.nodes) + 1)
-        self.nodes.append(node)
-        places = ["--data-dir", node.data, "--operator-dir", operator, "--peer", node.peer, "--api", node.api]
-        self.by.offline(0, "cluster", "restore", backup, *places, "--host", "127.0.0.1", "--node-name", "restored")
-        self.check()
+        node = self.cluster.new_member()
+        self.client.offline(0, "cluster", "restore", backup, *node.setup_flags(), *self.cluster.operator_flags)
+        self.client.check()
         node.start(300)
         self.check_use(node)
         say(f"backup, restore and report are exact: {self.reports} reports, {self.used} bytes, {self.sessions} sessions")
@@ -175,12 +155,12 @@ def column_sum(report: Path, table: str, column: str) -> int:
         return sum(int(row[column]) for row in csv.DictReader(io.TextIOWrapper(file, encoding="utf-8-sig")))
 
 
-def grow_old(workload: Workload, flushes: int) -> None:
-    for tenth in range(1, 11):
-        workload.age(flushes // 10, tenth)
-        say(f"{tenth * flushes // 10} flushes")
-        if tenth in (1, 10):
-            workload.measure(f"after {tenth * flushes // 10} flushes")
+def grow_old(workload: Workload, flushes: int, rounds: int, sample_seconds: int) -> None:
+    for number in range(1, rounds + 1):
+        workload.age(flushes // rounds, number)
+        say(f"{number * flushes // rounds} flushes")
+        if number in (1, rounds):
+            workload.measure(f"after {number * flushes // rounds} flushes", sample_seconds)
     workload.purge()
     workload.join_by_snapshot()
     workload.restore()
@@ -201,11 +181,13 @@ def upgrade(workload: Workload, new: Path) -> None:
     workload.purge()
     try:
         stranded.start(15)
-    except local.Problem:
+    except Problem:
+        assert stranded.daemon
+        stranded.daemon.expect_running()
         say(f"the nodes have {tables(first)} and {tables(second)} tables")
     if "too many files" not in stranded.log.read_text(encoding="utf-8"):
         raise Problem(f"the third voter is not stranded:\n{stranded.log.read_text(encoding='utf-8')[-500:]}")
-    leads = workload.by.do(200, "GET", "/api/v1/cluster")["leader"] == 1
+    leads = workload.client.call(200, "GET", "/api/v1/cluster")["leader"] == 1
     for node in (stranded, second, first) if leads else (stranded, first, second):
         node.stop()
         node.binary, began = new, time.monotonic()
@@ -215,42 +197,39 @@ def upgrade(workload: Workload, new: Path) -> None:
         merged = time.monotonic() - began
         say(f"{node.data.name} was ready after {ready:.0f} s, and had {tables(node)} tables after {merged:.0f} s")
     workload.cluster.binary = new
-    client = ["--addr", first.api, "--user", "admin", "--password-file", workload.by.password_file]
-    until("it is finalized", lambda: run(new, ["cluster", "upgrade", "--finalize", "--yes", *client]).returncode == 0)
+    login = workload.client.login_flags()
+    wait_until(
+        "it is finalized", lambda: run(new, "cluster", "upgrade", "--finalize", "--yes", *login, check=False).returncode == 0, 300
+    )
     workload.join_by_snapshot()
     workload.restore()
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak age", description=__doc__)
-    parser.add_argument("kind", choices=["age"], help=argparse.SUPPRESS)
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("--flushes", type=int, default=100_000, help="how often each node flushes (default: %(default)s)")
     choice.add_argument("--minutes", type=int, help="instead: a report every two seconds, in real time")
     choice.add_argument("--old", type=Path, help="instead: upgrade an aged cluster of this binary, with a stranded voter")
-    options, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
-    with tempfile.TemporaryDirectory(prefix="quartermaster-age-") as folder:
-        cluster = Cluster(
-            Member, options.old.resolve() if options.old else binary, Path(folder), [] if options.minutes else TIMERS
-        )
-        try:
-            cluster.form(3)
-            workload = Workload(cluster)
-            if options.old:
-                upgrade(workload, binary)
-            elif options.minutes:
-                workload.trickle(60 * options.minutes)
-                workload.check_use(workload.by.node)
-                workload.measure(f"after {options.minutes} minutes")
-            else:
-                grow_old(workload, options.flushes)
-            if workload.most_tables > MAX_TABLES:
-                raise Problem(f"a node had {workload.most_tables} tables")
-        except (Problem, local.Problem) as problem:
-            sys.exit(f"error: {problem}")
-        finally:
-            cluster.close()
+    parser.add_argument("--rounds", type=int, default=10, help="rounds of restarts and elections (default: %(default)s)")
+    parser.add_argument(
+        "--sample", type=int, default=30, metavar="SECONDS", help="length of a measurement (default: %(default)s)"
+    )
+    options = parser.parse_args()
+
+    binary = options.old.resolve() if options.old else current_binary()
+    with temp_dir() as home, start_cluster(home, binary=binary, flags=() if options.minutes else SLOW_ELECTIONS) as cluster:
+        workload = Workload(cluster)
+        if options.old:
+            upgrade(workload, current_binary())
+        elif options.minutes:
+            workload.trickle(60 * options.minutes)
+            workload.check_use(workload.client.node)
+            workload.measure(f"after {options.minutes} minutes", options.sample)
+        else:
+            grow_old(workload, options.flushes, options.rounds, options.sample)
+        expect(workload.most_tables <= MAX_TABLES, f"no node had more than {MAX_TABLES} tables: {workload.most_tables}")
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -1,31 +1,35 @@
 """Runs packaging/haproxy.cfg in front of three nodes, which are killed and stopped while reports come through it."""
 
 import argparse
-import os
 import signal
-import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from threading import Event
 from typing import Any
 
-from nodes import ROOT, Daemon, Problem, local, say
+from testkit import ROOT
+from testkit.checks import Problem, say, wait_until
+from testkit.client import PASSWORD
+from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.legacy import local
+from testkit.process import Daemon
+from testkit.tool import run_main, temp_dir
 
 # The balancer calls from 127.0.0.1, its clients from here.
 CLIENT = "127.0.0.9"
 
 
-def configuration(folder: Path, port: int, cluster: Any) -> Path:
+def configuration(folder: Path, port: int, cluster: Cluster[Member]) -> Path:
     """The packaged file, with this cluster's names and paths. The balancer borrows a node's certificate."""
-    identity = Path(cluster["nodes"][0]["data_dir"], "identity")
+    identity = cluster.members[0].data / "identity"
     (folder / "quartermaster.pem").write_bytes(b"".join((identity / name).read_bytes() for name in ("api.pem", "api-key.pem")))
     text = (ROOT / "packaging/haproxy.cfg").read_text(encoding="utf-8").replace("bind :8089", f"bind 127.0.0.1:{port}")
-    text = text.replace("/etc/haproxy/ca.pem", cluster["ca_file"]).replace("/etc/haproxy", str(folder))
-    for node in cluster["nodes"]:
-        host = f"{node['name']}.example"
-        text = text.replace(f"{host}:8089", node["api"].removeprefix("https://")).replace(host, "localhost")
+    text = text.replace("/etc/haproxy/ca.pem", str(cluster.ca)).replace("/etc/haproxy", str(folder))
+    for node in cluster.members:
+        host = f"{node.name}.example"
+        text = text.replace(f"{host}:8089", node.api.removeprefix("https://")).replace(host, "localhost")
     (folder / "haproxy.cfg").write_text(text, encoding="utf-8")
     return folder / "haproxy.cfg"
 
@@ -47,14 +51,15 @@ def report(api: Any, stop: Event, failures: list[str]) -> int:
         api.close()
 
 
-def disturb(cluster: Any, failures: list[str]) -> None:
+def disturb(cluster: Cluster[Member], failures: list[str]) -> None:
     for number, name in ((signal.SIGTERM, "stopped"), (signal.SIGKILL, "killed")):
         before = len(failures)
-        for node in cluster["nodes"]:
-            local.send(node["pid"], number)
+        for node in cluster.members:
+            assert node.daemon
+            node.daemon.process.send_signal(number)
             time.sleep(5)
-            local.reap()
-            local.wait_ready(node, local.start(node))
+            node.daemon.process.wait(30)
+            node.start()
             time.sleep(2)
         print(f"each node {name} once: {len(failures) - before} requests had to be sent again")
 
@@ -69,16 +74,14 @@ def check_address(api: Any) -> None:
         raise Problem(f"the journal has {record['origin']['address']}, and not the client's address")
 
 
-def campaign(folder: Path) -> None:
-    builder = local.Builder(folder, 3, False, os.environ["QUARTERMASTER_BIN"])
-    builder.more = ["--trusted-proxy", "127.0.0.1", "--shutdown-delay-ms", "3000"]
-    cluster, [port], stop = builder.up(), local.free_ports(1), Event()
-    balancer = Daemon(["haproxy", "-db", "-f", configuration(folder, port, cluster)], folder / "haproxy.log", None)
-    try:
-        time.sleep(1)
-        if balancer.process.poll() is not None:
-            raise Problem(f"HAProxy has ended:\n{balancer.last_words()}")
-        api = local.login(f"https://127.0.0.1:{port}", cluster["ca_file"], cluster["admin"])
+def soak(cluster: Cluster[Member]) -> None:
+    cluster.install_licenses(LARGE_LICENSE)
+    [port] = local.free_ports(1)
+    stop = Event()
+    with Daemon("haproxy", "-db", "-f", configuration(cluster.home, port, cluster), log=cluster.home / "haproxy.log"):
+        admin = {"username": "admin", "password": PASSWORD}
+        login = partial(local.login, f"https://127.0.0.1:{port}", cluster.ca, admin)
+        api = wait_until("a login through HAProxy succeeds", login, ignore=(local.Refused,))
         check_address(api)
         failures: list[str] = []
         with ThreadPoolExecutor(1) as pool:
@@ -91,21 +94,14 @@ def campaign(folder: Path) -> None:
         if counted != sent.result():
             raise Problem(f"{sent.result()} reports were sent, and {counted} counted")
         say(f"{counted} reports were counted once, and the journal has the client's address")
-    finally:
-        balancer.kill()
-        local.stop_all(cluster["nodes"])
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kind", choices=["balancer"])
-    parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="quartermaster-balancer-") as folder:
-        try:
-            campaign(Path(folder))
-        except (Problem, local.Problem) as problem:
-            sys.exit(f"error: {problem}")
+    argparse.ArgumentParser(prog="scripts/soak balancer", description=__doc__).parse_args()
+    flags = ["--trusted-proxy", "127.0.0.1", "--shutdown-delay-ms", 3000]
+    with temp_dir() as home, start_cluster(home, flags=flags, tls=True) as cluster:
+        soak(cluster)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

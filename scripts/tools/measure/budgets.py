@@ -8,35 +8,33 @@ the cluster is down. All intervals have their default values, so a run takes abo
 import argparse
 import contextlib
 import json
-import os
 import random
 import re
-import signal
 import socket
-import subprocess
-import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from author import Author
 from compat import UTC
-from harness import Cluster, Member, done
-from nodes import ROOT, Clock, Daemon, Problem, ended, local, run, say
-
-from measure.lists import install_license
+from packages.debian import unpack_packages
+from testkit import ROOT
+from testkit.checks import Pending, Problem, expect, say, wait_until
+from testkit.clock import Clock
+from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.legacy import local
+from testkit.node import current_binary
+from testkit.process import Daemon, run
+from testkit.tool import run_main, temp_dir
 
 PACKAGES = ["rsyslog", "mtail", "libestr0", "libfastjson4", "liblognorm5"]
 TEAMS = ["web", "shop"]
-QUOTA = 50_000_000
-CLOSE_AT = QUOTA * 98 // 100
 # The sum of the delays under "Overshoot" in the guide.
 DELAY_SECONDS = 26
 # Long enough for web to get from near to closed.
-PATIENCE_SECONDS = 150
+GATE_SECONDS = 150
 GUIDE = (ROOT / "docs" / "budgets.md").read_text(encoding="utf-8")
 
 
@@ -48,32 +46,6 @@ def from_guide(language: str, replacements: Mapping[str, object]) -> str:
             raise Problem(f"the guide's {language} block no longer contains {old}")
         text = text.replace(old, str(new))
     return text
-
-
-def unpack(folder: Path) -> None:
-    """Unpacks the packages instead of installing them, which would start their services."""
-    folder.mkdir()
-    download = ["apt-get", "-qq", "-o", "APT::Sandbox::User=root", "download", *PACKAGES]
-    if subprocess.run(download, cwd=folder, check=False).returncode != 0:
-        raise Problem("cannot download rsyslog and mtail: run apt-get update")
-    for package in list(folder.glob("*.deb")):
-        subprocess.run(["dpkg-deb", "--extract", package, folder], check=True)
-
-
-def wait(what: str, value: Callable[[], object], wanted: object, meanwhile: Callable[[], None] = lambda: None) -> None:
-    def check() -> tuple[bool, str]:
-        meanwhile()
-        time.sleep(0.2)
-        found = value()
-        return found == wanted, f"found {found}, expected {wanted}"
-
-    local.wait_for(what, PATIENCE_SECONDS, check)
-
-
-def expect(holds: bool, what: str) -> None:
-    if not holds:
-        raise Problem(f"not true: {what}")
-    say(what)
 
 
 class Pipeline:
@@ -118,7 +90,7 @@ class Pipeline:
             + ["-f", home / "rsyslog.conf", "-i", home / "rsyslog.pid"],
         }
         clock = None if program == "mtail" else self.site.clock
-        self.daemons[program] = Daemon(commands[program], home / f"{program}.log", clock)
+        self.daemons[program] = Daemon(*commands[program], log=home / f"{program}.log", clock=clock)
 
     def kill(self, program: str) -> None:
         if daemon := self.daemons.pop(program, None):
@@ -127,14 +99,14 @@ class Pipeline:
     def start_all(self) -> None:
         self.start("mtail")
         self.start("agent")
-        wait("the agent has a baseline", self.has_scraped, True)
+        wait_until("the agent has a baseline", self.has_scraped)
         self.start("rsyslog")
-        wait("rsyslog has started", (self.home / "rsyslog.pid").exists, True)
+        wait_until("rsyslog has started", (self.home / "rsyslog.pid").exists)
         time.sleep(1)
         self.connection = socket.create_connection(("127.0.0.1", self.port))
 
     def has_scraped(self) -> bool:
-        status = run(self.site.binary, ["agent", "status", "-o", "json", "--state-dir", self.home / "state"])
+        status = run(self.site.binary, "agent", "status", "-o", "json", "--state-dir", self.home / "state", check=False)
         return status.returncode == 0 and any(counter["scraped"] for counter in json.loads(status.stdout)["counters"])
 
     def send(self, team: str, lines: int) -> None:
@@ -164,36 +136,29 @@ class Pipeline:
         before = {place: self.size(place, team) for place in ("store", "archive")}
         self.send(team, 1)
 
-        def grown() -> tuple[str | None, str]:
-            return next((place for place, size in before.items() if self.size(place, team) > size), None), "it is lost"
+        def grown() -> str | None:
+            return next((place for place, size in before.items() if self.size(place, team) > size), None)
 
-        return str(local.wait_for("a line arrives", PATIENCE_SECONDS, grown))
+        return str(wait_until("a line arrives", grown, GATE_SECONDS))
 
 
 class Site:
     """A cluster and three pipelines under one clock."""
 
-    def __init__(self, work: Path, binary: Path, stack: contextlib.ExitStack) -> None:
-        self.work, self.binary = work, binary
+    def __init__(self, work: Path, quota: int, stack: contextlib.ExitStack) -> None:
+        self.work = work
+        self.binary = current_binary()
+        self.quota = quota
+        self.close_at = quota * 98 // 100
         self.midnight = datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0) + timedelta(days=2)
-        self.clock = clock = Clock(work / "clock", self.midnight - timedelta(hours=12))
+        self.clock = Clock(work / "clock", self.midnight - timedelta(hours=12))
 
-        class ClockedMember(Member):
-            def spawn(self) -> None:
-                self.clock = clock
-                super().spawn()
-
-        self.cluster = Cluster(ClockedMember, binary, work)
-        stack.callback(self.cluster.close)
-        self.cluster.form(3)
+        self.cluster = stack.enter_context(start_cluster(work, clock=self.clock))
         self.addresses = [member.api for member in self.cluster.members]
-        by = Author(self.cluster.members[0], clock, work)
-        install_license(by)
-        if by.surprises:
-            raise Problem("\n".join(by.surprises))
+        self.cluster.install_licenses(LARGE_LICENSE)
         for team in TEAMS:
-            self.command("pool", "create", team, "--quota", QUOTA, "--slave", f"{team}@*")
-        self.command("user", "create", "shippers", "--role", "reporter", "--new-password-file", work / "admin.password")
+            self.cluster.command("pool", "create", team, "--quota", quota, "--slave", f"{team}@*")
+        self.cluster.command("user", "create", "shippers", "--role", "reporter", "--new-password-file", work / "admin.password")
         self.pipelines = [Pipeline(self, f"host{number}") for number in range(3)]
         for pipeline in self.pipelines:
             for program in ("agent", "mtail", "rsyslog"):
@@ -202,12 +167,8 @@ class Site:
         # The bytes that each team stored on earlier days.
         self.earlier: Counter[str] = Counter()
 
-    def command(self, *arguments: object) -> None:
-        first, *others = self.cluster.running()
-        done(first.command(*arguments, then=others))
-
     def get(self, path: str) -> Any:
-        return self.cluster.running()[0].ask("GET", path).json()
+        return self.cluster.running()[0].request("GET", path).json()
 
     def stored(self, team: str) -> int:
         return sum(pipeline.size("store", team) for pipeline in self.pipelines)
@@ -226,7 +187,12 @@ class Site:
     def check_usage(self) -> None:
         time.sleep(2)
         stored = {team: self.stored(team) - self.earlier[team] for team in TEAMS}
-        wait("usage equals output", lambda: {team: self.get(f"pools/{team}").get("used_bytes") for team in TEAMS}, stored)
+
+        def is_counted() -> bool | Pending:
+            used = {team: self.get(f"pools/{team}").get("used_bytes") for team in TEAMS}
+            return used == stored or Pending(used)
+
+        wait_until(f"the pools have used {stored}", is_counted, GATE_SECONDS)
         say(f"each pool's usage equals the size of its output files: {stored}")
 
     def pass_midnight(self) -> None:
@@ -234,7 +200,7 @@ class Site:
         self.earlier = Counter({team: self.stored(team) for team in TEAMS})
         self.clock.set(self.midnight - timedelta(seconds=10))
         time.sleep(4)
-        expect(self.routes("web") == ["archive"] * 3, "web is still closed just before midnight")
+        expect(self.routes("web") == ["archive"] * 3, "web is still closed just before midnight", show=True)
         time.sleep((self.midnight - self.clock.now()).total_seconds() + 3)
         self.midnight += timedelta(days=1)
 
@@ -242,19 +208,21 @@ class Site:
 def count_through_kills(site: Site) -> None:
     """Fills 95% of web's quota."""
     rounds = 0
-    while site.stored("web") < QUOTA * 95 // 100:
-        site.send(web=100, shop=20)
+    rounds_per_leader = max(10, site.quota // 1_250_000)
+    while (missing := site.quota * 95 // 100 - site.stored("web")) > 0:
+        # The last round is smaller, so that it does not close the gate.
+        site.send(web=min(100, missing // 3_000 + 1), shop=20)
         time.sleep(0.4)
         rounds += 1
         if rounds % 4 == 0:
             random.choice(site.pipelines).start("agent")
-        if rounds % 40 == 0:
-            leader = site.cluster.by_rank()[0]
+        if rounds % rounds_per_leader == 0:
+            leader = site.cluster.leader_first()[0]
             leader.kill()
             site.send(web=10, shop=10)
             time.sleep(2)
             leader.start()
-    say(f"killed {rounds // 4} agents and {rounds // 40} leaders")
+    say(f"killed {rounds // 4} agents and {rounds // rounds_per_leader} leaders")
     site.check_usage()
 
 
@@ -267,50 +235,54 @@ def close_one_team(site: Site) -> None:
     restarted.send("shop", restarted.sent["shop"] + 100)
     time.sleep(2)
     restarted.start("agent")
-    wait("web is near", lambda: site.gates("web"), ["near"] * 3)
+    wait_until("web is near", lambda: site.gates("web") == ["near"] * 3, GATE_SECONDS, interval=0.25)
     began, lines = time.monotonic(), sum(pipeline.sent["web"] for pipeline in site.pipelines)
 
-    def diverted() -> list[bool]:
-        return [pipeline.size("archive", "web") > 0 for pipeline in site.pipelines]
+    def send_and_check() -> bool:
+        site.send(web=2, shop=1)
+        return all(pipeline.size("archive", "web") > 0 for pipeline in site.pipelines)
 
-    wait("web is diverted", diverted, [True] * 3, meanwhile=lambda: site.send(web=2, shop=1))
+    # The rate is proportional to the quota, so that the overshoot fits into its last 2%.
+    wait_until("web is diverted", send_and_check, GATE_SECONDS, interval=12_500_000 / site.quota)
     lines = sum(pipeline.sent["web"] for pipeline in site.pipelines) - lines
     line_bytes = site.stored("web") / sum(len(pipeline.numbers("web", "store")) for pipeline in site.pipelines)
     rate = lines * line_bytes / (time.monotonic() - began)
     site.check_usage()
-    overshoot = site.stored("web") - CLOSE_AT
+    overshoot = site.stored("web") - site.close_at
     expect(
         0 <= overshoot <= rate * DELAY_SECONDS,
         f"at {rate:.0f} B/s, the overshoot of {overshoot} B ({overshoot / rate:.1f} s) is within {DELAY_SECONDS} s",
+        show=True,
     )
-    expect(site.gates("shop") == ["open"] * 3, "shop is open")
+    expect(site.gates("shop") == ["open"] * 3, "shop is open", show=True)
 
 
 def reopen_with_the_cluster(site: Site) -> None:
     site.pass_midnight()
-    expect(site.gates("web") == ["open"] * 3 and site.routes("web") == ["store"] * 3, "web reopened at midnight")
+    expect(site.gates("web") == ["open"] * 3 and site.routes("web") == ["store"] * 3, "web reopened at midnight", show=True)
     pool = site.get("pools/web")
-    expect(pool["used_bytes"] < CLOSE_AT and pool["warning_count"] == 0, "the day closed without a warning for web")
+    expect(
+        pool["used_bytes"] < site.close_at and pool["warning_count"] == 0, "the day closed without a warning for web", show=True
+    )
 
 
 def reopen_without_the_cluster(site: Site) -> None:
-    site.command("pool", "edit", "web", "--quota", 100_000)
+    site.cluster.command("pool", "edit", "web", "--quota", 100_000)
     site.send(web=50, shop=5)
-    wait("web is closed again", lambda: site.routes("web"), ["archive"] * 3)
+    wait_until("web is closed again", lambda: site.routes("web") == ["archive"] * 3, GATE_SECONDS, interval=0.25)
     site.check_usage()
     site.cluster.close()
     running, restarted, stopped = site.pipelines
     restarted.start("agent")
     stopped.kill("agent")
     site.pass_midnight()
-    expect(site.gates("web") == ["open", "open", "closed"], "a running and a restarted agent reopened without the cluster")
-    expect(site.routes("web") == ["store"] * 3, "rsyslog reopened, also where the agent is stopped")
+    expect(
+        site.gates("web") == ["open", "open", "closed"], "a running and a restarted agent reopened without the cluster", show=True
+    )
+    expect(site.routes("web") == ["store"] * 3, "rsyslog reopened, also where the agent is stopped", show=True)
     site.send(web=5, shop=5)
     stopped.start("agent")
-    for member in site.cluster.members:
-        member.spawn()
-    for member in site.cluster.members:
-        member.wait_until_ready()
+    site.cluster.start_all()
     site.check_usage()
 
 
@@ -318,30 +290,26 @@ def check_lines(site: Site) -> None:
     for team, places in (("shop", ["store"]), ("web", ["store", "archive"])):
         is_complete = all(one.numbers(team, *places) == list(range(1, one.sent[team] + 1)) for one in site.pipelines)
         lines = sum(pipeline.sent[team] for pipeline in site.pipelines)
-        expect(is_complete, f"each of {team}'s {lines} lines is in the {' or '.join(places)} exactly once")
+        expect(is_complete, f"each of {team}'s {lines} lines is in the {' or '.join(places)} exactly once", show=True)
 
 
-def soak(work: Path, binary: Path) -> None:
-    unpack(work / "debian")
-    with contextlib.ExitStack() as stack:
-        site = Site(work, binary, stack)
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/soak budgets", description=__doc__)
+    parser.add_argument("--quota", type=int, default=50, metavar="MB", help="each team's quota (default: %(default)s)")
+    options = parser.parse_args()
+
+    with temp_dir() as work, contextlib.ExitStack() as stack:
+        unpack_packages(work / "debian", *PACKAGES)
+        site = Site(work, options.quota * 1_000_000, stack)
         try:
             for phase in (count_through_kills, close_one_team, reopen_with_the_cluster, reopen_without_the_cluster):
                 phase(site)
             check_lines(site)
-        except (Problem, local.Problem):
+        except Problem:
             for program, daemon in site.pipelines[0].daemons.items():
-                say(f"{program}:\n{daemon.last_words(15)}")
+                say(f"{program}:\n{daemon.log_tail(15)}")
             raise
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="scripts/soak budgets", description=__doc__)
-    parser.add_argument("kind", help=argparse.SUPPRESS)
-    parser.parse_args()
-    signal.signal(signal.SIGTERM, ended)
-    with tempfile.TemporaryDirectory(prefix="quartermaster-budgets-") as folder:
-        try:
-            soak(Path(folder), Path(os.environ["QUARTERMASTER_BIN"]).resolve())
-        except (Problem, local.Problem) as problem:
-            raise SystemExit(f"error: {problem}") from None
+    run_main(main)

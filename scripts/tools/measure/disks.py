@@ -6,12 +6,12 @@ import os
 import random
 import signal
 import struct
-import subprocess
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from nodes import START_SECONDS, Daemon, Problem, local
+from testkit.checks import Pending, Problem, wait_until
+from testkit.process import Daemon, compile_library, run
 
 # From linux/fs.h: the file system stops at once, and writes neither data nor its journal any more.
 FS_IOC_SHUTDOWN = 0x8004587D
@@ -27,12 +27,6 @@ KINDS = {
 }
 
 
-def system(*command: object) -> None:
-    ended = subprocess.run([*map(str, command)], capture_output=True, text=True, check=False)
-    if ended.returncode != 0:
-        raise Problem(f"{' '.join(map(str, command))}: {ended.stderr.strip()}")
-
-
 class Disk:
     """A new file system, mounted at `path` until it is closed."""
 
@@ -42,16 +36,16 @@ class Disk:
         path.mkdir(parents=True)
         with open(self.image, "xb") as image:
             image.truncate(IMAGE_BYTES)
-        system(*mkfs, self.image)
+        run(*mkfs, self.image)
         self.mount()
 
     def mount(self) -> None:
-        system("mount", "-o", self.options, self.image, self.path)
+        run("mount", "-o", self.options, self.image, self.path)
         self.is_mounted = True
 
     def close(self) -> None:
         if self.is_mounted:
-            system("umount", self.path)
+            run("umount", self.path)
             self.is_mounted = False
 
     @contextlib.contextmanager
@@ -71,13 +65,13 @@ class Disk:
             os.utime(root)
             os.fsync(root)
 
-    def write_some_back(self, lot: random.Random) -> None:
+    def write_some_back(self, rng: random.Random) -> None:
         """Lets the kernel write a random part of some files, as it may at any time."""
         for path in self.path.rglob("*"):
-            if path.is_file() and lot.random() < 0.5:
+            if path.is_file() and rng.random() < 0.5:
                 with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
                     size = os.fstat(file.fileno()).st_size + 1
-                    os.posix_fadvise(file.fileno(), lot.randrange(size), lot.randrange(size), os.POSIX_FADV_DONTNEED)
+                    os.posix_fadvise(file.fileno(), rng.randrange(size), rng.randrange(size), os.POSIX_FADV_DONTNEED)
         time.sleep(0.02)
 
     def shut_down(self) -> None:
@@ -88,14 +82,13 @@ class Disk:
 class Mains:
     """Starts processes under disks.c, and cuts their power."""
 
-    def __init__(self, binary: Path, folder: Path, lot: random.Random) -> None:
-        self.binary, self.shim, self.lot, self.cuts = binary, folder / "disks.so", lot, 0
-        system("cc", "-shared", "-fPIC", "-O1", "-o", self.shim, Path(__file__).with_suffix(".c"), "-ldl")
+    def __init__(self, binary: Path, folder: Path, rng: random.Random) -> None:
+        self.binary, self.shim, self.rng, self.cuts = binary, compile_library(Path(__file__).with_suffix(".c"), folder), rng, 0
 
     def start(self, arguments: Iterable[object], log: Path, stops_at: int = ALL_SYNCS) -> Daemon:
         number = log.with_suffix(".stops-at")
         number.write_text(f"{stops_at}\n", encoding="utf-8")
-        return Daemon(["env", f"LD_PRELOAD={self.shim}", f"FAULTS_SYNC_FILE={number}", self.binary, *arguments], log, None)
+        return Daemon("env", f"LD_PRELOAD={self.shim}", f"FAULTS_SYNC_FILE={number}", self.binary, *arguments, log=log)
 
     def cut(self, daemons: Sequence[Daemon], disks: Sequence[Disk], at_random: bool = True) -> None:
         """Cuts the power of all these at once, and mounts the disks again. `at_random`, some unsynced data survives."""
@@ -104,9 +97,9 @@ class Mains:
         for daemon in daemons:
             daemon.process.send_signal(signal.SIGSTOP)
         for disk in disks:
-            if at_random and self.lot.random() < 0.5:
-                disk.write_some_back(self.lot)
-            if at_random and self.lot.random() < 0.5:
+            if at_random and self.rng.random() < 0.5:
+                disk.write_some_back(self.rng)
+            if at_random and self.rng.random() < 0.5:
                 disk.commit_journal()
             disk.shut_down()
         for daemon in daemons:
@@ -119,13 +112,13 @@ class Mains:
 def reaches_its_sync(daemon: Daemon) -> bool:
     """Waits until a process stops before the chosen sync. False if it ends well before that."""
 
-    def has_halted() -> tuple[bool, str]:
+    def has_halted() -> bool | Pending:
         if daemon.process.poll() is not None:
-            return True, ""
+            return True
         state = Path(f"/proc/{daemon.process.pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0]
-        return state == "T", daemon.last_words()
+        return state == "T" or Pending(daemon.log_tail())
 
-    local.wait_for("the process reaches its sync", START_SECONDS, has_halted)
+    wait_until("the process reaches its sync", has_halted)
     if daemon.process.returncode:
-        raise Problem(f"the process ended with {daemon.process.returncode}:\n{daemon.last_words()}")
+        raise Problem(f"the process ended with {daemon.process.returncode}:\n{daemon.log_tail()}")
     return daemon.process.returncode is None

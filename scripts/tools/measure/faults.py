@@ -1,23 +1,15 @@
 """A cluster of real nodes with default settings, whose links and disks can fail."""
 
 import itertools
-import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness import Cluster, Member
+from testkit.cluster import Cluster, Member
 
 from measure.proxy import Link, Proxy, source_of
 
 # The milliseconds of a sync that hangs.
 HANGS = 86_400_000
-
-
-def build_shim(folder: Path) -> Path:
-    """Compiles the library that slows down a node's syncs."""
-    shim = folder / "faults.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", shim, Path(__file__).with_suffix(".c"), "-ldl"], check=True)
-    return shim
 
 
 class FaultyMember(Member):
@@ -29,10 +21,8 @@ class FaultyMember(Member):
         super().__init__(cluster, number)
         self.sync_file = cluster.home / f"{self.name}.sync"
         self.peer = cluster.proxy.attach(number, self.peer_port)
-
-    def command_line(self) -> list[object]:
-        shim = [f"LD_PRELOAD={self.cluster.shim}", f"FAULTS_SYNC_FILE={self.sync_file}", f"FAULTS_SOURCE={source_of(self.id)}"]
-        return ["env", *shim, *super().command_line()]
+        self.wrapper = ["env", f"LD_PRELOAD={cluster.shim}", f"FAULTS_SYNC_FILE={self.sync_file}"]
+        self.wrapper.append(f"FAULTS_SOURCE={source_of(number)}")
 
     def set_sync_ms(self, ms: int) -> None:
         fresh = self.sync_file.with_suffix(".new")

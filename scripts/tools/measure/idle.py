@@ -7,13 +7,13 @@ would be too high: it counts the whole large page that a write touches, even tho
 import argparse
 import contextlib
 import os
-import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from nodes import Problem, local
+from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.node import current_binary
+from testkit.tool import run_main, temp_dir
 
 from measure.disks import Disk
 
@@ -26,11 +26,9 @@ WRITE_SECTORS_FIELD = 6
 @contextlib.contextmanager
 def cluster(binary: Path) -> Iterator[list[Disk]]:
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        folder = stack.enter_context(temp_dir())
         disks = [stack.enter_context(contextlib.closing(Disk(folder / f"n{n + 1}", "ext4"))) for n in range(NODES)]
-        builder = local.Builder(folder, NODES, True, str(binary))
-        builder.up()
-        stack.callback(local.stop_all, builder.nodes)
+        stack.enter_context(start_cluster(folder, NODES, binary=binary)).install_licenses(LARGE_LICENSE)
         yield disks
 
 
@@ -47,27 +45,24 @@ def wal_bytes(disk: Disk) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak idle", description=__doc__)
-    parser.add_argument("kind", choices=["idle"], help=argparse.SUPPRESS)
-    parser.add_argument("--minutes", type=int, default=90, help="how long to measure (default: %(default)s)")
-    parser.add_argument("--every", type=int, default=10, metavar="MINUTES", help="time between rows (default: %(default)s)")
+    parser.add_argument("--minutes", type=float, default=90, help="how long to measure (default: %(default)s)")
+    parser.add_argument("--every", type=float, default=10, metavar="MINUTES", help="time between rows (default: %(default)s)")
     parser.add_argument("--old", type=Path, help="another binary to measure at the same time")
     arguments = parser.parse_args()
     if not 0 < arguments.every <= arguments.minutes:
-        parser.error("--every must be between 1 and --minutes")
-    binaries = {"new": Path(os.environ["QUARTERMASTER_BIN"]), "old": arguments.old}
+        parser.error("--every must be positive, and at most --minutes")
+    binaries = {"new": current_binary(), "old": arguments.old}
     with contextlib.ExitStack() as stack:
         clusters = {name: stack.enter_context(cluster(binary)) for name, binary in binaries.items() if binary}
         print("MINUTE  BUILD  KB PER MINUTE AND NODE  LARGEST WAL IN MB", flush=True)
-        for minute in range(arguments.every, arguments.minutes + 1, arguments.every):
+        for row in range(1, int(arguments.minutes / arguments.every) + 1):
+            minute = row * arguments.every
             before = {name: sum(map(written, disks)) for name, disks in clusters.items()}
             time.sleep(arguments.every * 60)
             for name, disks in clusters.items():
                 rate = (sum(map(written, disks)) - before[name]) / NODES / arguments.every
-                print(f"{minute:>6}  {name:<5}  {rate / 2**10:>22.0f}  {max(map(wal_bytes, disks)) / 2**20:>17.1f}", flush=True)
+                print(f"{minute:>6g}  {name:<5}  {rate / 2**10:>22.0f}  {max(map(wal_bytes, disks)) / 2**20:>17.1f}", flush=True)
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except (Problem, local.Problem) as problem:
-        sys.exit(str(problem))
+    run_main(main)

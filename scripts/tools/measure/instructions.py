@@ -6,21 +6,19 @@ builds; a binary compared with itself shows the noise.
 """
 
 import argparse
-import os
 import re
-import shutil
-import sys
-import tempfile
 import time
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-from nodes import Daemon, Problem, local, say
+from testkit.checks import say, wait_until
+from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.node import current_binary
+from testkit.tool import run_main, temp_dir
 
 SLAVES = 1_000
-ROUND = 20
 # Lets the node finish what the last round left.
 SETTLE_SECONDS = 0.1
 
@@ -42,66 +40,56 @@ def workloads(api: Any) -> dict[str, Callable[[], object]]:
     }
 
 
-def round_of(request: Callable[[], object], api: Any, folder: Path) -> int:
-    """The instructions of one round."""
+def round_of(request: Callable[[], object], api: Any, folder: Path, requests: int) -> int:
+    """Returns the number of instructions in one round."""
     time.sleep(SETTLE_SECONDS)
     for file in folder.glob("counts.*"):
         file.unlink()
-    for _ in range(ROUND):
+    for _ in range(requests):
         request()
     api.close()
 
     def totals() -> list[bytes]:
         return [found for file in folder.glob("counts.*") for found in re.findall(rb"\ntotals: (\d+)\n", file.read_bytes())]
 
-    local.wait_for("valgrind writes its counts", 60, lambda: (bool(totals()), "it has not"))
+    wait_until("valgrind writes its counts", totals)
     return max(map(int, totals()))
 
 
-def measure(binary: str, folder: Path, rounds: int) -> dict[str, float]:
-    """Instructions for one request of each kind."""
+def measure(binary: Path, rounds: int, requests: int) -> dict[str, float]:
+    """Returns the number of instructions for one request of each kind."""
     say(f"counting {binary}")
-    builder = local.Builder(folder, 1, True, binary)
-    try:
-        node = builder.up()["nodes"][0]
-        builder.seats("review", 10)
-        api = local.Api(node["api"], None, builder.api(node).token, timeout=120)
-    finally:
-        local.stop_all(builder.nodes)
-    valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={folder}/counts"]
-    valgrind += ["--zero-before=accept4", "--dump-before=shutdown"]
-    daemon = Daemon([*valgrind, *node["start"], "--request-timeout-ms", 60_000], Path(node["log_file"]), None)
-    try:
-        local.wait_ready(node, daemon.process, seconds=300)
+    with temp_dir() as folder, start_cluster(folder, 1, binary=binary, flags=["--request-timeout-ms", 60_000]) as cluster:
+        cluster.install_licenses(LARGE_LICENSE, {"label": "Seats", "seats": [{"type": "review", "count": 10}]})
+        [node] = cluster.members
+        node.stop()
+        node.wrapper = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={folder}/counts"]
+        node.wrapper += ["--zero-before=accept4", "--dump-before=shutdown"]
+        node.start(300)
+
+        api = node.connect()
         results = {}
         for name, request in workloads(api).items():
-            round_of(request, api, folder)  # warms up
-            results[name] = min(round_of(request, api, folder) for _ in range(rounds)) / ROUND
+            round_of(request, api, folder, requests)  # warms up
+            results[name] = min(round_of(request, api, folder, requests) for _ in range(rounds)) / requests
         return results
-    finally:
-        daemon.kill()
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kind", choices=["instructions"])
-    parser.add_argument("--old", required=True, type=Path, help="the binary to compare with, built in the same way")
-    parser.add_argument("--rounds", type=int, default=40, help=f"rounds of {ROUND} requests of each kind (default: 40)")
+    parser = argparse.ArgumentParser(prog="scripts/soak instructions", description=__doc__)
+    parser.add_argument("--old", type=Path, help="the binary to compare with, built in the same way (default: this build)")
+    parser.add_argument("--rounds", type=int, default=40, help="rounds for each kind of request (default: 40)")
+    parser.add_argument("--requests", type=int, default=20, help="requests in each round (default: 20)")
     options = parser.parse_args()
-    if options.rounds < 1 or not options.old.is_file():
-        parser.error("--old is a file, and --rounds at least 1")
-    if not shutil.which("valgrind"):
-        sys.exit("error: valgrind is missing: apt-get install --no-install-recommends valgrind")
-    with tempfile.TemporaryDirectory(prefix="quartermaster-instructions-") as folder:
-        try:
-            old = measure(str(options.old.resolve()), Path(folder, "old"), options.rounds)
-            new = measure(os.environ["QUARTERMASTER_BIN"], Path(folder, "new"), options.rounds)
-        except (Problem, local.Problem) as problem:
-            sys.exit(f"error: {problem}")
+    if min(options.rounds, options.requests) < 1 or (options.old and not options.old.is_file()):
+        parser.error("--old must be a file, and the counts at least 1")
+
+    new = measure(current_binary(), options.rounds, options.requests)
+    old = measure(options.old.resolve() if options.old else current_binary(), options.rounds, options.requests)
     print(f"{'instructions for a':24} {'old':>12} {'new':>12}   change")
     for name in old:
         print(f"{name:24} {old[name]:12,.0f} {new[name]:12,.0f} {new[name] / old[name] - 1:+8.1%}")
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -5,20 +5,19 @@ days, and all of them on the last. The node's clock is moved by libfaketime.
 """
 
 import argparse
-import os
 import random
 import statistics
-import sys
-import tempfile
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
-from pathlib import Path
 
-from author import PASSWORD, Author
 from compat import UTC
-from nodes import Clock, Node, Problem, say
+from testkit.checks import say
+from testkit.client import Client
+from testkit.clock import Clock
+from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.tool import run_main, temp_dir
 
 BEGIN = datetime(2026, 3, 1, 12, tzinfo=UTC)
 BATCH = 1_000
@@ -30,10 +29,10 @@ PAGES = [
     *(f"slaves?limit=50&{query}" for query in ("after=8", "search=absent", "pool=pool-1", f"pool={REST}")),
     *(f"slaves?limit=50&state={state}" for state in ("active", "silent", "orphan", "violating")),
     *(f"messages?limit=50&{query}" for query in ("severity=WARN", "category=license_expired", "sort=severity")),
-    *(f"usage/days?limit=10&from={BEGIN:%Y-%m-%d}&by={by}" for by in DIMENSIONS),
-    *(f"usage/changes?by={by}" for by in DIMENSIONS),
-    *(f"usage/top?by={by}" for by in DIMENSIONS),
-    *(f"usage/top?pool=pool-1&by={by}" for by in ("slave", "sourcetype")),
+    *(f"usage/days?limit=10&from={BEGIN:%Y-%m-%d}&by={dimension}" for dimension in DIMENSIONS),
+    *(f"usage/changes?by={dimension}" for dimension in DIMENSIONS),
+    *(f"usage/top?by={dimension}" for dimension in DIMENSIONS),
+    *(f"usage/top?pool=pool-1&by={dimension}" for dimension in ("slave", "sourcetype")),
     *(f"slaves?limit=50&sort={sort}" for sort in ("-used", "label", "-warnings")),
     *("attention", "usage/hours", "stacks", "pools/pool-1", "forecast"),
     *(f"journal?limit=50&before={2**63}&audit=true&{query}" for query in (f"to={BEGIN:%Y-%m-%d}", "object=nothing")),
@@ -43,34 +42,14 @@ SCREENS = f"""/ /messages /licenses /pools /pools?slaves.search=nobody&pools.sea
 /journal?journal.object=nothing /cluster /people /settings /do/create-pool /do/delete-pool?name=pool-1""".split()
 
 
-def begin(by: Author) -> None:
-    """Starts a cluster of one node, with a license."""
-    node = by.node
-    by.password_file.write_text(PASSWORD, encoding="utf-8")
-    places = ["--data-dir", node.data, "--operator-dir", by.home / "operator", "--peer", node.peer, "--api", node.api]
-    names = ["--name", "lists", "--zone", "UTC", "--host", "127.0.0.1"]
-    by.offline(0, "cluster", "init", *places, *names, "--admin-password-file", by.password_file)
-    node.start()
-    install_license(by)
-
-
-def install_license(by: Author) -> None:
-    """Signs in, trusts a new issuer, and installs a large quota."""
-    token = by.do(201, "POST", "/api/v1/tokens", {"label": "lists"})["token"]
-    by.token("admin", token)
-    by.who["browser"] = {"Cookie": f"qm={token}"}
-    by.do(201, "POST", "/api/v1/keys", {"public_key": by.issuer("first"), "label": "first"})
-    by.install(201, "large", {"label": "Large", "quota": "1TB"})
-
-
-def fill(by: Author, slaves: int, pools: int, days: int) -> None:
+def fill(client: Client, slaves: int, pools: int, days: int) -> None:
     draw = random.Random(1)
     guids = [str(uuid.UUID(int=draw.getrandbits(128))).upper() for _ in range(slaves)]
-    own = pools - by.do(200, "GET", "/api/v1/pools")["total"]
+    own = pools - client.call(200, "GET", "/api/v1/pools")["total"]
 
     def create(number: int) -> None:
         pool = {"name": f"pool-{number}", "stack": "enterprise", "quota": 100_000 if number % 10 else 1}
-        by.do(201, "POST", "/api/v1/pools", {**pool, "slaves": guids[number::own]})
+        client.call(201, "POST", "/api/v1/pools", {**pool, "slaves": guids[number::own]})
 
     say(f"{pools} pools")
     with ThreadPoolExecutor(8) as threads:
@@ -78,54 +57,45 @@ def fill(by: Author, slaves: int, pools: int, days: int) -> None:
     say(f"{days} days")
     for day in range(days):
         now = BEGIN + timedelta(days=day)
-        by.clock.set(max(now, by.clock.now()))
-        by.wait("/api/v1/cluster", "day", f"{now:%Y-%m-%d}")
+        client.clock.set(max(now, client.clock.now()))
+        client.wait_for_field("/api/v1/cluster", "day", f"{now:%Y-%m-%d}")
         reports = [
             {"slave": guid, "sequence": day + 1, "rows": [{"bytes": draw.randrange(2, 5_000), "host": guid}]}
             for guid in (guids if day == days - 1 else guids[:own])
         ]
         for first in range(0, len(reports), BATCH):
-            by.do(200, "POST", "/api/v1/usage", {"reports": reports[first : first + BATCH]})
+            client.call(200, "POST", "/api/v1/usage", {"reports": reports[first : first + BATCH]})
 
 
-def measure(by: Author, method: str, path: str, who: str = "admin") -> None:
+def measure(client: Client, method: str, path: str, who: str = "admin") -> None:
     times = []
     for _ in range(ROUNDS):
         begun = time.perf_counter()
-        by.do(200, method, path, who=who)
+        client.call(200, method, path, who=who)
         times.append((time.perf_counter() - begun) * 1_000)
     print(f"{statistics.median(times):9.1f} {max(times):9.1f}  {method} {path}", flush=True)
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
-    parser.add_argument("kind", choices=["lists"])
+    parser = argparse.ArgumentParser(prog="scripts/soak lists", description=__doc__)
     parser.add_argument("--slaves", type=int, default=100_000)
     parser.add_argument("--pools", type=int, default=10_000)
     parser.add_argument("--days", type=int, default=30)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
-        home = Path(folder)
-        clock = Clock(home / "clock", BEGIN)
-        by = Author(Node(Path(os.environ["QUARTERMASTER_BIN"]), home / "node", home / "log", clock), clock, home)
-        try:
-            begin(by)
-            fill(by, options.slaves, options.pools, options.days)
-            print("median ms    max ms  request")
-            for path in PAGES:
-                measure(by, "GET", f"/api/v1/{path}")
-            measure(by, "DELETE", "/api/v1/dry-run/pools/pool-1?changes=true")
-            measure(by, "DELETE", "/api/v1/dry-run/pools/pool-1?replay=30d")
-            for path in SCREENS:
-                measure(by, "GET", f"/ui{path}", "browser")
-        finally:
-            by.node.stop()
-        if by.surprises:
-            raise Problem("\n".join(["not as expected:", *by.surprises[:10]]))
+    with temp_dir() as home, start_cluster(home, 1, clock=Clock(home / "clock", BEGIN)) as cluster:
+        cluster.install_licenses(LARGE_LICENSE)
+        client = cluster.client()
+        fill(client, options.slaves, options.pools, options.days)
+
+        print("median ms    max ms  request")
+        for path in PAGES:
+            measure(client, "GET", f"/api/v1/{path}")
+        measure(client, "DELETE", "/api/v1/dry-run/pools/pool-1?changes=true")
+        measure(client, "DELETE", "/api/v1/dry-run/pools/pool-1?replay=30d")
+        for path in SCREENS:
+            measure(client, "GET", f"/ui{path}", "browser")
+        client.check()
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Problem as problem:
-        sys.exit(str(problem))
+    run_main(main)

@@ -4,22 +4,18 @@ Each process of the product runs in a private mount namespace with another resol
 """
 
 import contextlib
-import http.client
-import json
-import os
 import secrets
 import shlex
 import socket
 import ssl
 import struct
-import subprocess
 import threading
-from collections.abc import Iterable
 from pathlib import Path
 
-from author import PASSWORD
-from harness import Member, done
-from nodes import START_SECONDS, Answer, Problem, local, run
+from testkit.checks import Pending, wait_until
+from testkit.legacy import local
+from testkit.process import run
+from testkit.web import Response, request
 
 from measure.faults import FaultyCluster, FaultyMember
 
@@ -48,9 +44,9 @@ class NameServer:
                 with contextlib.suppress(TimeoutError):
                     query, sender = self.socket.recvfrom(512)
                     if not self.is_dead:
-                        self.socket.sendto(self.answer(query), sender)
+                        self.socket.sendto(self.respond(query), sender)
 
-    def answer(self, query: bytes) -> bytes:
+    def respond(self, query: bytes) -> bytes:
         labels, at = [], HEADER_BYTES
         while length := query[at]:
             labels.append(query[at + 1 : at + 1 + length].decode().lower())
@@ -85,38 +81,25 @@ class NamedMember(FaultyMember):
         metrics = f"--metrics-listen={self.metrics.removeprefix('http://')}"
         return [cluster.binary, "serve", *files, *listen, metrics]
 
-    def ask(self, method: str, path: str, body: object = None) -> Answer:
+    def request(self, method: str, path: str, body: object = None) -> Response:
         # This process does not use the name servers.
         context = ssl.create_default_context(cafile=self.cluster.ca)
         context.check_hostname = False
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        headers = {"Authorization": self.cluster.authorization, "Content-Type": "application/json"}
-        connection = http.client.HTTPSConnection(self.ip, self.cluster.api_port, timeout=30, context=context)
-        try:
-            connection.request(method, f"/api/v1/{path}", None if body is None else json.dumps(body), headers)
-            answer = connection.getresponse()
-            return Answer(answer.status, answer.headers.get("content-type") or "", answer.read().decode())
-        except (OSError, http.client.HTTPException) as error:
-            raise Problem(f"{method} {path} at {self.name}: {error}") from error
-        finally:
-            connection.close()
-
-    def command(self, *arguments: object, then: Iterable[Member] = ()) -> subprocess.CompletedProcess[str]:
-        return super().command(*arguments, "--ca", self.cluster.ca, then=then)
+        url = f"https://{self.ip}:{self.cluster.api_port}"
+        return request(url, method, f"/api/v1/{path}", body, self.cluster.headers(), tls=context)
 
 
 class NamedCluster(FaultyCluster):
     """Its `binary` is a script that enters the mount namespace."""
 
     def __init__(self, binary: Path, shim: Path, home: Path) -> None:
-        if os.geteuid() != 0:
-            raise Problem("the DNS cases need root, for port 53 and for mount namespaces")
         super().__init__(home / "quartermaster", shim, home)
         self.subnet = f"127.{100 + secrets.randbelow(100)}.{secrets.randbelow(256)}"
         self.addresses: dict[str, str] = {}
         self.servers = [NameServer(f"{self.subnet}.{last}", self.addresses) for last in (53, 54)]
         self.api_port, self.peer_port = local.free_ports(2)
-        self.ca = home / "operator" / "ca.pem"
+        self.uses_tls = True
         self.named: list[NamedMember] = []
         files = {
             "resolv.conf": "".join(f"nameserver {server.ip}\n" for server in self.servers) + "search .\n",
@@ -133,23 +116,19 @@ class NamedCluster(FaultyCluster):
     def form(self, size: int) -> None:
         self.named = [NamedMember(self, number) for number in range(1, size + 1)]
         self.members = [*self.named]
-        local.write_secret(self.home / "password", PASSWORD)
         files = ["--operator-dir", self.ca.parent, "--out-dir", self.home / "nodes"]
         ports = ["--api-port", self.api_port, "--peer-port", self.peer_port]
-        password = ["--admin-password-file", self.home / "password"]
-        done(run(self.binary, ["cluster", "prepare", *files, *ports, *password, *self.addresses]))
-        for member in self.members:
-            member.spawn()
-        for member in self.members:
-            member.wait_until_ready()
+        settings = ["--zone", self.zone, "--admin-password-file", self.password_file]
+        run(self.binary, "cluster", "prepare", *files, *ports, *settings, *self.addresses)
+        self.start_all()
         first = self.members[0]
         self.sign_in()
 
-        def all_vote() -> tuple[bool, str]:
-            roles = [member["role"] for member in first.ask("GET", "cluster?consistency=stale").json()["members"]]
-            return len(roles) == size and "learner" not in roles, str(roles)
+        def all_vote() -> bool | Pending:
+            roles = [member["role"] for member in first.request("GET", "cluster?consistency=stale").json()["members"]]
+            return (len(roles) == size and "learner" not in roles) or Pending(roles)
 
-        local.wait_for("all nodes vote", START_SECONDS, all_vote)
+        wait_until("all nodes vote", all_vote)
 
     def heal(self) -> None:
         for server in self.servers:

@@ -9,7 +9,6 @@ import json
 import os
 import secrets
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -17,16 +16,20 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from nodes import Problem, local, run, say
+from testkit.checks import Pending, Problem, say, skip, wait_until
+from testkit.legacy import local
+from testkit.node import current_binary
+from testkit.process import compile_library, run
+from testkit.tool import run_main, temp_dir
 
-from measure.faults import HANGS, FaultyCluster, FaultyMember, build_shim
+from measure.faults import HANGS, FaultyCluster, FaultyMember
 from measure.names import NamedCluster, SlowlyNamedCluster
 
 AGREES_SECONDS = 5.0
 SERVES_SECONDS = 4.0
-# With slow links or disks, a majority gets the time of so many round trips and syncs more.
+# Extra time allowed on slow links or disks, in round trips and syncs.
 SLOW_ROUNDS = 16
-# And so much more if a disk hangs: the time until that is known.
+# Extra time allowed for detecting a hung disk.
 HANG_NOTICED_SECONDS = 2.0
 # What does not happen within this time counts as never.
 NEVER_SECONDS = 30.0
@@ -44,29 +47,29 @@ RESTART_SECONDS = 6.0
 RESOLVER_SECONDS = 5.0
 
 
-class Word(NamedTuple):
-    """What a node says of itself and of the cluster."""
+class Health(NamedTuple):
+    """The state that /readyz and `status` report for a node."""
 
     is_ready: bool
     has_quorum: bool
     exit_code: int
 
     @staticmethod
-    def of(member: FaultyMember) -> "Word":
-        is_ready, status = member.is_ready(), member.command("status", "-o", "json", "--timeout", "3s")
+    def of(member: FaultyMember) -> "Health":
+        is_ready, status = member.is_ready(), member.command("status", "-o", "json", "--timeout", "3s", check=False)
         cluster = json.loads(status.stdout)["cluster"] if status.stdout else {}
-        return Word(is_ready, cluster.get("leader") is not None and cluster.get("quorum_lost_ms") is None, status.returncode)
+        return Health(is_ready, cluster.get("leader") is not None and cluster.get("quorum_lost_ms") is None, status.returncode)
 
 
 class Trial:
-    """One case on a cluster of its own. It goes on after a miss, to show all of them."""
+    """Runs one case on its own cluster. It continues after a failed check, so that all failures are shown."""
 
     def __init__(self, cluster: FaultyCluster) -> None:
         self.cluster = cluster
         self.misses: list[str] = []
         self.since = time.monotonic()
 
-    def expect(self, holds: bool, what: str) -> None:
+    def record(self, holds: bool, what: str) -> None:
         print(f"    {'ok  ' if holds else 'MISS'} {what}", flush=True)
         if not holds:
             self.misses.append(what)
@@ -92,10 +95,10 @@ class Trial:
         with ThreadPoolExecutor(len(members)) as pool:
             do_all = all(list(pool.map(takes_write, members)))
         names, took = ", ".join(member.name for member in members), self.elapsed()
-        self.expect(do_all and took <= seconds, f"{names}: {'' if do_all else 'no '}writes after {took:.1f} s, of {seconds:.1f}")
+        self.record(do_all and took <= seconds, f"{names}: {'' if do_all else 'no '}writes after {took:.1f} s, of {seconds:.1f}")
 
     def agree(self, healthy: bool | None = None, writes: bool | None = None) -> None:
-        """Waits, without a write, until the change is 5 s old. Then compares each node's word with what a write gets.
+        """Waits, without a write, until the change is 5 s old. Then compares each node's health with the result of a write.
 
         `status` must not say healthy while any node takes no write. Beyond that, a case may say what it expects.
         """
@@ -107,22 +110,24 @@ class Trial:
             changed |= {member.name: self.elapsed() for member, a, b in zip(members, was, now, strict=True) if a != b}
             was = now
         with ThreadPoolExecutor(len(members)) as pool:
-            before, answers, after = (
-                list(pool.map(Word.of, members)),
+            before, responses, after = (
+                list(pool.map(Health.of, members)),
                 list(pool.map(FaultyMember.write, members)),
-                list(pool.map(Word.of, members)),
+                list(pool.map(Health.of, members)),
             )
-        if any(answer != 200 for answer in answers):
+        if any(response != 200 for response in responses):
             healthy = False
-        for member, first, answer, last in zip(members, before, answers, after, strict=True):
-            is_taken = answer == 200
+        for member, first, response, last in zip(members, before, responses, after, strict=True):
+            is_taken = response == 200
             # A node may recover while the write waits. What is wrong must have been said before it.
-            word = last if is_taken and not (first.is_ready and first.has_quorum) else first
-            fits = word.is_ready == word.has_quorum == is_taken and writes in (None, is_taken)
-            fits &= healthy is None or word.exit_code == (0 if healthy else UNHEALTHY)
+            health = last if is_taken and not (first.is_ready and first.has_quorum) else first
+            fits = health.is_ready == health.has_quorum == is_taken and writes in (None, is_taken)
+            fits &= healthy is None or health.exit_code == (0 if healthy else UNHEALTHY)
             when = f" from {changed[member.name]:.1f} s" if member.name in changed else ""
-            ready, quorum = "ready" if word.is_ready else "not ready", "a quorum" if word.has_quorum else "no quorum"
-            self.expect(fits, f"{member.name}: write {answer}; {ready}{when}; status exits with {word.exit_code}, sees {quorum}")
+            ready, quorum = "ready" if health.is_ready else "not ready", "a quorum" if health.has_quorum else "no quorum"
+            self.record(
+                fits, f"{member.name}: write {response}; {ready}{when}; status exits with {health.exit_code}, sees {quorum}"
+            )
 
     def heal(self) -> None:
         self.cluster.heal()
@@ -130,14 +135,16 @@ class Trial:
         self.serve(self.cluster.members, SERVES_SECONDS + AGREES_SECONDS)
         self.begin("a quiet spell")
         self.agree(healthy=True, writes=True)
-        self.expect(self.cluster.members[0].command("journal", "verify").returncode == 0, "all nodes have the same journal")
+        self.record(
+            self.cluster.members[0].command("journal", "verify", check=False).returncode == 0, "all nodes have the same journal"
+        )
 
 
 def slow(trial: Trial, round_trip_ms: int, sync_ms: int) -> None:
     trial.cluster.slow_down(round_trip_ms, sync_ms)
     trial.begin(f"a round trip of {round_trip_ms} ms, syncs of {sync_ms} ms, and no writes")
     trial.agree(healthy=True, writes=True)
-    leader, *followers = trial.cluster.by_rank()
+    leader, *followers = trial.cluster.leader_first()
     leader.kill()
     trial.begin(f"the leader {leader.name} is killed")
     trial.serve(followers, SERVES_SECONDS + SLOW_ROUNDS * (round_trip_ms + sync_ms) / 1000)
@@ -159,12 +166,12 @@ def busy_slow_disks(trial: Trial) -> None:
     writers = trial.cluster.members * WRITERS_PER_NODE
     with ThreadPoolExecutor(len(writers)) as pool:
         count = sum(pool.map(refused, writers))
-    trial.expect(count == 0, f"{count} writes were not taken")
+    trial.record(count == 0, f"{count} writes were not taken")
 
 
 def cancelled_writes(trial: Trial) -> None:
     """The leader must not keep the places of writes whose follower has gone."""
-    _leader, follower, _other = trial.cluster.by_rank()
+    _leader, follower, _other = trial.cluster.leader_first()
     trial.begin(f"syncs of 500 ms, and {follower.name} is killed {KILLS} times while it forwards writes")
 
     def write(number: int) -> None:
@@ -186,7 +193,7 @@ def cancelled_writes(trial: Trial) -> None:
 
 
 def hanging_followers(trial: Trial) -> None:
-    _leader, *followers = trial.cluster.by_rank()
+    _leader, *followers = trial.cluster.leader_first()
     for follower in followers:
         follower.set_sync_ms(HANGS)
     trial.begin("the disks of both followers hang")
@@ -194,28 +201,28 @@ def hanging_followers(trial: Trial) -> None:
 
 
 def hanging_leader(trial: Trial) -> None:
-    leader, one, other = trial.cluster.by_rank()
+    leader, one, other = trial.cluster.leader_first()
     leader.set_sync_ms(HANGS)
     trial.begin(f"the disk of the leader {leader.name} hangs")
 
-    def is_replaced() -> tuple[bool, str]:
-        return one.ask("GET", "cluster?consistency=stale").json().get("leader") in (one.id, other.id), "none does"
+    def is_replaced() -> bool:
+        return one.request("GET", "cluster?consistency=stale").json().get("leader") in (one.id, other.id)
 
     try:
-        local.wait_for("another node leads", SERVES_SECONDS + HANG_NOTICED_SECONDS, is_replaced)
+        wait_until("another node leads", is_replaced, SERVES_SECONDS + HANG_NOTICED_SECONDS)
         # Until now, the old leader took writes through the disks of the others.
         trial.begin(f"another node leads after {trial.elapsed():.1f} s")
-    except local.Problem as problem:
-        trial.expect(False, str(problem))
+    except Problem as problem:
+        trial.record(False, str(problem))
     trial.agree(healthy=False)
-    trial.expect("can lose 0" in one.command("status").stdout, "status says that no node can be lost")
+    trial.record("can lose 0" in one.command("status", check=False).stdout, "status says that no node can be lost")
     other.kill()
     trial.begin(f"{other.name} is killed, too")
     trial.agree(writes=False)
 
 
 def hanging_leader_cut(trial: Trial) -> None:
-    leader, one, other = trial.cluster.by_rank()
+    leader, one, other = trial.cluster.leader_first()
     leader.set_sync_ms(HANGS)
     trial.cluster.cut([leader], [other])
     trial.begin(f"the disk of the leader {leader.name} hangs, and it does not reach {other.name}")
@@ -224,7 +231,7 @@ def hanging_leader_cut(trial: Trial) -> None:
 
 
 def throttled(trial: Trial) -> None:
-    leader, other, away = trial.cluster.by_rank()
+    leader, other, away = trial.cluster.leader_first()
     away.kill()
     sent = trial.cluster.links([leader], [other])
     while sum(link.carried_bytes for link in sent) < BACKLOG_BYTES:
@@ -236,13 +243,13 @@ def throttled(trial: Trial) -> None:
     trial.agree()
     least = 8 * BACKLOG_BYTES / THROTTLED_BITS_PER_SECOND
     away.wait_until_ready(2 * least)
-    trial.expect(trial.elapsed() <= 2 * least, f"it is ready after {trial.elapsed():.1f} s; the bytes alone take {least:.0f} s")
+    trial.record(trial.elapsed() <= 2 * least, f"it is ready after {trial.elapsed():.1f} s; the bytes alone take {least:.0f} s")
     trial.begin("it has caught up")
     trial.agree(healthy=True, writes=True)
 
 
 def leader_reaches_one(trial: Trial) -> None:
-    leader, near, dead, *far = trial.cluster.by_rank()
+    leader, near, dead, *far = trial.cluster.leader_first()
     dead.kill()
     trial.cluster.cut([leader], far)
     trial.begin(f"{dead.name} is killed, and the leader {leader.name} of five reaches only {near.name}")
@@ -251,36 +258,36 @@ def leader_reaches_one(trial: Trial) -> None:
 
 
 def cut_off(trial: Trial) -> None:
-    leader, *rest = trial.cluster.by_rank()
+    leader, *rest = trial.cluster.leader_first()
     trial.cluster.cut([leader], rest)
     trial.begin(f"the leader {leader.name} is cut off")
     trial.serve(rest)
     trial.agree(healthy=False)
-    requests: dict[str, Callable[[], int]] = {"write": leader.write, "read": lambda: leader.ask("GET", "pools").status}
+    requests: dict[str, Callable[[], int]] = {"write": leader.write, "read": lambda: leader.request("GET", "pools").status}
     for what, request in requests.items():
         trial.begin(f"a {what} at {leader.name}")
         status = request()
-        trial.expect(status == 503 and trial.elapsed() <= AT_ONCE_SECONDS, f"{status} after {trial.elapsed():.2f} s")
+        trial.record(status == 503 and trial.elapsed() <= AT_ONCE_SECONDS, f"{status} after {trial.elapsed():.2f} s")
     trial.begin(f"commands that ask {leader.name} first")
-    listed = leader.command("pool", "list", "--timeout", "5s", then=rest)
-    trial.expect(listed.returncode == 0, f"pool list --timeout 5s exits with {listed.returncode} after {trial.elapsed():.1f} s")
-    trial.expect(leader.ask("GET", "pools?consistency=stale").status == 200, "a stale read is answered")
-    saved = leader.command("backup", "save", "--stale", trial.cluster.home / "stale.backup")
-    trial.expect(saved.returncode == 0, f"backup save --stale exits with {saved.returncode}")
+    listed = leader.command("pool", "list", "--timeout", "5s", then=rest, check=False)
+    trial.record(listed.returncode == 0, f"pool list --timeout 5s exits with {listed.returncode} after {trial.elapsed():.1f} s")
+    trial.record(leader.request("GET", "pools?consistency=stale").status == 200, "a stale read is answered")
+    saved = leader.command("backup", "save", "--stale", trial.cluster.home / "stale.backup", check=False)
+    trial.record(saved.returncode == 0, f"backup save --stale exits with {saved.returncode}")
 
 
 def one_link(trial: Trial) -> None:
-    leader, far, near = trial.cluster.by_rank()
+    leader, far, near = trial.cluster.leader_first()
     trial.cluster.cut([leader], [far])
     trial.begin(f"the leader {leader.name} does not reach {far.name}")
     trial.serve([leader, near])
     trial.agree()
     far.kill()
     trial.begin(f"{far.name} is killed")
-    verified = near.command("journal", "verify")
+    verified = near.command("journal", "verify", check=False)
     has_compared = leader.name in verified.stdout and near.name in verified.stdout
     said = verified.stderr.partition("\n")[0]
-    trial.expect(has_compared and far.name in said, f"journal verify {'compares the rest and ' * has_compared}says: {said}")
+    trial.record(has_compared and far.name in said, f"journal verify {'compares the rest and ' * has_compared}says: {said}")
 
 
 def named(trial: Trial) -> NamedCluster:
@@ -294,21 +301,21 @@ def expect_lookup_warning(trial: Trial, words: str) -> None:
         return
     cluster = named(trial)
 
-    def is_said() -> tuple[bool, str]:
-        items = cluster.members[0].ask("GET", "attention?consistency=stale").json().get("items", [])
+    def is_said() -> bool | Pending:
+        items = cluster.members[0].request("GET", "attention?consistency=stale").json().get("items", [])
         texts = [item["text"] for item in items if item["kind"] == "name_lookup" and words in item["text"]]
         logs = [member.log.read_text(encoding="utf-8") for member in cluster.named]
-        return len(texts) == len(logs) and all(words in log for log in logs), str(items)
+        return (len(texts) == len(logs) and all(words in log for log in logs)) or Pending(items)
 
-    local.wait_for(f"status and all logs say `{words}`", 2 * NEVER_SECONDS, is_said)
+    wait_until(f"status and all logs say `{words}`", is_said, 2 * NEVER_SECONDS)
     # The command is a new process, which needs one name server.
     cluster.servers[1].is_dead = False
-    status = cluster.members[0].command("status")
-    trial.expect(status.returncode == 0 and "name server" in status.stdout, f"status warns, and exits with {status.returncode}")
+    status = cluster.members[0].command("status", check=False)
+    trial.record(status.returncode == 0 and "name server" in status.stdout, f"status warns, and exits with {status.returncode}")
 
 
 def dns_failover(trial: Trial) -> None:
-    leader, *followers = trial.cluster.by_rank()
+    leader, *followers = trial.cluster.leader_first()
     named(trial).servers[0].is_dead = True
     leader.kill()
     trial.begin(f"the first name server is dead, and the leader {leader.name} is killed")
@@ -356,14 +363,14 @@ def dns_clients(trial: Trial) -> None:
     down, *rest = cluster.named
     local.write_secret(cluster.home / "agent.password", secrets.token_hex(16))
     user = ["--role", "reporter", "--role", "viewer", "--new-password-file", cluster.home / "agent.password"]
-    trial.expect(down.command("user", "create", "agent", *user).returncode == 0, "the agent has a user")
+    trial.record(down.command("user", "create", "agent", *user, check=False).returncode == 0, "the agent has a user")
     down.kill()
     trial.begin(f"{down.name} is killed")
     trial.serve(rest)
     cluster.servers[0].is_dead = True
     trial.begin("the first name server is dead")
-    listed = down.command("pool", "list", then=rest)
-    trial.expect(listed.returncode == 0, f"pool list exits with {listed.returncode} after {trial.elapsed():.1f} s")
+    listed = down.command("pool", "list", then=rest, check=False)
+    trial.record(listed.returncode == 0, f"pool list exits with {listed.returncode} after {trial.elapsed():.1f} s")
     login = f'ca = "{cluster.ca}"\nuser = "agent"\npassword_file = "{cluster.home}/agent.password"\n'
     settings = cluster.home / "agent.toml"
     settings.write_text(
@@ -375,13 +382,15 @@ def dns_clients(trial: Trial) -> None:
     for text in ("", "a line\n"):
         watched.write_text(text, encoding="utf-8")
         trial.begin(f"an agent measures {len(text)} bytes, and reads a source")
-        agent = run(cluster.binary, ["agent", "--config", settings, "--watch", watched, "--sourcetype", "log", "--once"])
-        trial.expect(agent.returncode == 0, f"it exits with {agent.returncode} after {trial.elapsed():.1f} s")
-    states = [source["state"] for source in rest[0].ask("GET", "sources").json()["items"]]
+        agent = run(
+            cluster.binary, "agent", "--config", settings, "--watch", watched, "--sourcetype", "log", "--once", check=False
+        )
+        trial.record(agent.returncode == 0, f"it exits with {agent.returncode} after {trial.elapsed():.1f} s")
+    states = [source["state"] for source in rest[0].request("GET", "sources").json()["items"]]
     # The source is this cluster, which has no license. One that could not be read would be `failing`.
-    trial.expect(states == ["unlicensed"], f"the cluster knows sources that are {states}")
-    slaves = [slave["used_bytes"] for slave in rest[0].ask("GET", "slaves").json()["items"]]
-    trial.expect(len("a line\n") in slaves, f"its slaves have used {slaves} bytes")
+    trial.record(states == ["unlicensed"], f"the cluster knows sources that are {states}")
+    slaves = [slave["used_bytes"] for slave in rest[0].request("GET", "slaves").json()["items"]]
+    trial.record(len("a line\n") in slaves, f"its slaves have used {slaves} bytes")
 
 
 CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
@@ -409,20 +418,19 @@ CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
 
 def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
     say(name)
-    home.mkdir()
+    if name.startswith("dns-") and (os.geteuid() != 0 or run("unshare", "--mount", "true", check=False).returncode != 0):
+        skip("root", f"the network case {name} needs root, for port 53 and mount namespaces")
+        return True
+
     size, case = CASES[name]
     kind = SlowlyNamedCluster if name == "dns-forming" else NamedCluster if name.startswith("dns-") else FaultyCluster
-    try:
-        trial = Trial(kind(binary, shim, home))
-    except Problem as problem:
-        say(str(problem))
-        return False
+    trial = Trial(kind(binary, shim, home))
     try:
         trial.cluster.form(size)
         case(trial)
         trial.heal()
-    except (Problem, local.Problem) as problem:
-        trial.expect(False, str(problem))
+    except Problem as problem:
+        trial.record(False, str(problem))
     finally:
         trial.cluster.close()
     return not trial.misses
@@ -430,14 +438,13 @@ def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak network", description=__doc__)
-    parser.add_argument("kind", choices=["network"], help=argparse.SUPPRESS)
     parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the nodes' data and logs")
-    arguments, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
-    with tempfile.TemporaryDirectory() as folder:
-        home = arguments.keep or Path(folder)
+    arguments, binary = parser.parse_args(), current_binary()
+    with temp_dir() as folder:
+        home = arguments.keep or folder
         home.mkdir(exist_ok=not arguments.keep)
-        shim = build_shim(Path(folder))
+        shim = compile_library(Path(__file__).with_name("faults.c"), folder)
         failed = [name for name in arguments.case or CASES if not passes(name, binary, shim, home / name)]
     if failed:
         sys.exit(f"failed: {', '.join(failed)}")
@@ -445,4 +452,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -6,18 +6,18 @@ must equal those that were given then.
 """
 
 import argparse
-import os
 import random
 import statistics
-import sys
-import tempfile
 import time
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 from compat import UTC
-from nodes import Clock, Daemon, Problem, local, say
+from testkit.checks import Pending, Problem, say, wait_until
+from testkit.clock import Clock
+from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.process import Daemon
+from testkit.tool import run_main, temp_dir
 
 QUESTIONS = ("licenses", "users", "seats", "sessions", "pools", "slaves", "usage/days")
 # These do not change while nothing is written.
@@ -34,24 +34,24 @@ def guid(slave: int) -> str:
 class History:
     """A node, and what it answered at the end of each day."""
 
-    def __init__(self, builder: Any, clock: Clock, slaves: int) -> None:
-        self.builder, self.clock, self.slaves, self.node = builder, clock, slaves, builder.nodes[0]
-        token = builder.api(self.node).post("tokens", {"label": "campaign"})["token"]
-        self.token_file = builder.folder / "token"
-        local.write_secret(self.token_file, token)
-        self.api = local.Api(self.node["api"], None, token, timeout=120)
-        self.answers: dict[int, list[Any]] = {}
-        builder.seats("review", 100)
+    def __init__(self, cluster: Cluster[Member], clock: Clock, slaves: int) -> None:
+        self.cluster = cluster
+        self.clock = clock
+        self.slaves = slaves
+        self.node = cluster.members[0]
+        self.api = self.node.connect()
+        self.responses: dict[int, list[Any]] = {}
+        cluster.install_licenses(LARGE_LICENSE, {"label": "Seats", "seats": [{"type": "review", "count": 100}]})
 
     def last(self) -> int:
         return int(self.api.get("cluster")["applied_seq"])
 
     def stable(self, path: str) -> Any:
         """Returns a response without the field that grows while nothing is written."""
-        answer = self.api.get(path)
-        for item in answer.get("items", []):
+        response = self.api.get(path)
+        for item in response.get("items", []):
             item.pop("held_ms", None)
-        return answer
+        return response
 
     def quiet_day(self, number: int) -> None:
         for first in range(0, self.slaves, BATCH):
@@ -60,26 +60,23 @@ class History:
             self.api.post("usage", {"reports": reports})
 
     def busy_day(self, reports: int, work: str) -> None:
-        command = [self.builder.binary, "bench", work, "--url", self.node["api"], "--token-file", self.token_file]
-        load = Daemon([*command, "--slaves", self.slaves, "--measure", "6h"], self.builder.folder / "bench.log", None)
-        try:
+        command = [self.node.binary, "bench", work, "--url", self.node.api, "--token-file", self.cluster.token_file]
+        command += ["--slaves", self.slaves, "--measure", "6h"]
+        with Daemon(*command, log=self.cluster.home / "bench.log", clock=self.clock) as load:
             while self.api.get("usage/days")["days"][-1]["reports"] < reports:
-                if load.process.poll() is not None:
-                    raise Problem(f"the load ended: {load.last_words()}")
+                load.expect_running()
                 time.sleep(0.2)
-        finally:
-            load.stop()
 
     def close_day(self) -> None:
         self.api.post("sessions", {"type": "review"})
         while True:
-            last, answers = self.last(), [self.stable(path) for path in COMPARED]
+            last, responses = self.last(), [self.stable(path) for path in COMPARED]
             if last == self.last():
                 break
-        self.answers[last] = answers
+        self.responses[last] = responses
         day = self.api.get("cluster")["day"]
         self.clock.set(self.clock.now() + timedelta(days=1))
-        local.wait_for("the day closes", 60, lambda: (self.api.get("cluster")["day"] != day, day))
+        wait_until("the day closes", lambda: self.api.get("cluster")["day"] != day or Pending(day))
 
     def measure(self, what: str, first: int, last: int, count: int) -> None:
         records = sorted(random.Random(1).sample(range(first, last + 1), min(count, last + 1 - first)), reverse=True)
@@ -97,18 +94,14 @@ class History:
         return time.monotonic() - begun
 
     def compare(self) -> None:
-        for seq, answers in self.answers.items():
-            for path, answer in zip(COMPARED, answers, strict=True):
-                if self.stable(f"{path}?at={seq}") != answer:
+        for seq, responses in self.responses.items():
+            for path, response in zip(COMPARED, responses, strict=True):
+                if self.stable(f"{path}?at={seq}") != response:
                     raise Problem(f"{path} as of record {seq} is not what was answered then")
-        print(f"\nthe answers as of the end of {len(self.answers)} days are those that were given then")
-
-    def peak_megabytes(self) -> int:
-        status = Path(f"/proc/{self.node['pid']}/status").read_text(encoding="utf-8")
-        return int(status.split("VmHWM:")[1].split()[0]) >> 10
+        print(f"\nthe answers as of the end of {len(self.responses)} days are those that were given then")
 
     def disk(self, pattern: str) -> str:
-        sizes = [file.stat().st_size for file in Path(self.node["data_dir"], "state").glob(pattern)]
+        sizes = [file.stat().st_size for file in (self.node.data / "state").glob(pattern)]
         return f"{sum(sizes) >> 20} MB in {len(sizes)} files"
 
 
@@ -121,18 +114,19 @@ def campaign(history: History, options: argparse.Namespace) -> None:
     begin = history.last()
     history.busy_day(options.reports, "report" if options.single else "batch")
     history.close_day()
-    end, memory = history.last(), history.peak_megabytes()
+    end, memory = history.last(), history.node.peak_megabytes()
     print(f"{history.api.get('slaves?limit=1')['total']:,} slaves, {end:,} records")
     history.measure("the busy day", begin, end, options.questions)
     history.measure("the days before", 1, begin, options.questions)
     history.compare()
     print(f"journal: {history.disk('*.sst')}; checkpoints: {history.disk('checkpoint-*')}")
-    print(f"peak memory: {memory} MB before the questions, {history.peak_megabytes()} MB with them")
+    print(f"peak memory: {memory} MB before the questions, {history.node.peak_megabytes()} MB with them")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("kind", choices=["past"])
+    parser = argparse.ArgumentParser(
+        prog="scripts/soak past", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter
+    )
     parser.add_argument("--days", type=int, default=35, help="license days; each takes some 2 seconds")
     parser.add_argument("--slaves", type=int, default=7_000, help="7,000 that report every minute send 10 million a day")
     parser.add_argument("--reports", type=int, default=10_000_000, help="reports on the busy day")
@@ -141,18 +135,11 @@ def main() -> None:
     options = parser.parse_args()
     if min(options.days, options.slaves, options.reports, options.questions) < 1 or options.days > 35:
         parser.error("all numbers are at least 1, and 35 days are kept")
-    with tempfile.TemporaryDirectory(prefix="quartermaster-past-") as folder:
-        clock = Clock(Path(folder, "clock"), datetime.now(UTC).replace(hour=6) - timedelta(days=options.days + 1))
-        os.environ.update(clock.environment)
-        builder = local.Builder(Path(folder, "cluster"), 1, True, os.environ["QUARTERMASTER_BIN"])
-        try:
-            builder.up()
-            campaign(History(builder, clock, options.slaves), options)
-        except (Problem, local.Problem) as problem:
-            sys.exit(f"error: {problem}")
-        finally:
-            local.stop_all(builder.nodes)
+    with temp_dir() as home:
+        clock = Clock(home / "clock", datetime.now(UTC).replace(hour=6) - timedelta(days=options.days + 1))
+        with start_cluster(home, 1, clock=clock) as cluster:
+            campaign(History(cluster, clock, options.slaves), options)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -11,19 +11,21 @@ import json
 import os
 import random
 import shutil
-import signal
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
-from author import PASSWORD
-from harness import done
-from nodes import START_SECONDS, Daemon, Problem, ask, ended, local, run, say
+from testkit.checks import TIMEOUT_SECONDS, Pending, Problem, say, wait_until
+from testkit.legacy import local
+from testkit.node import current_binary
+from testkit.process import Daemon, run
+from testkit.tool import run_main, temp_dir
+from testkit.web import NoResponse, Response, request
 
-from measure.disks import ALL_SYNCS, KINDS, NO_SYNCS, Disk, Mains, reaches_its_sync, system
+from measure.disks import ALL_SYNCS, KINDS, NO_SYNCS, Disk, Mains, reaches_its_sync
 from measure.faults import FaultyCluster, FaultyMember
 
 # Longer than the minute in which any node may repeat its join.
@@ -39,10 +41,9 @@ class Site:
     """What one case has made; all of it ends with the case."""
 
     def __init__(self, mains: Mains, home: Path, cleanup: contextlib.ExitStack, count: int) -> None:
-        self.mains, self.lot, self.home, self.cleanup, self.count = mains, mains.lot, home, cleanup, count
+        self.mains, self.rng, self.home, self.cleanup, self.count = mains, mains.rng, home, cleanup, count
         self.disks: dict[str, Disk] = {}
         self.cluster = FaultyCluster(mains.binary, mains.shim, home)
-        home.mkdir()
 
     def disk(self, name: str, kind: str | None = None) -> Disk:
         disk = self.disks[name] = Disk(self.home / name, kind or [*KINDS][len(self.disks) % len(KINDS)])
@@ -72,50 +73,49 @@ class Site:
             member.wait_until_ready()
 
     def counted(self, member: FaultyMember) -> int:
-        """The bytes of all days, by a linearizable read."""
+        """Returns the total usage of all days, from a linearizable read."""
 
-        def days() -> tuple[list[int] | None, str]:
-            answer = member.ask("GET", "usage/days?by=slave")
-            if answer.status != 200:
-                return None, answer.text
-            return [sum(row["used_bytes"] for day in answer.json()["days"] for row in day["rows"])], ""
+        def read() -> Response | Pending:
+            response = member.request("GET", "usage/days?by=slave")
+            return response if response.status == 200 else Pending(response.text)
 
-        return int(local.wait_for(f"{member.name} answers", START_SECONDS, days)[0])
+        days = wait_until(f"{member.name} responds", read).json()["days"]
+        return sum(row["used_bytes"] for day in days for row in day["rows"])
 
-    def expect(self, total: int) -> None:
+    def expect_total(self, total: int) -> None:
         """Every node must have counted these bytes, and have the same, intact journal."""
         for member in self.cluster.members:
             if (counted := self.counted(member)) != total:
                 raise Problem(f"{member.name} has counted {counted:,} bytes instead of {total:,}")
-        done(self.cluster.members[0].command("journal", "verify"))
+        self.cluster.members[0].command("journal", "verify")
 
 
 class Load:
     """A slave for each node. It repeats a report until that is acknowledged, and never afterwards."""
 
-    def __init__(self, members: Sequence[FaultyMember], lot: random.Random) -> None:
+    def __init__(self, members: Sequence[FaultyMember], rng: random.Random) -> None:
         self.acknowledged: list[int] = []
         self.is_ending, self.is_aborted = threading.Event(), threading.Event()
-        self.threads = [threading.Thread(target=self.report, args=(one, random.Random(lot.random()))) for one in members]
+        self.threads = [threading.Thread(target=self.report, args=(one, random.Random(rng.random()))) for one in members]
         for thread in self.threads:
             thread.start()
 
-    def report(self, member: FaultyMember, lot: random.Random) -> None:
+    def report(self, member: FaultyMember, rng: random.Random) -> None:
         for sequence in itertools.takewhile(lambda _: not self.is_ending.is_set(), itertools.count(1)):
-            sizes = [lot.randrange(1, 100) for _ in range(lot.randrange(1, 20))]
-            rows = [{"bytes": size, "source": f"source {lot.randrange(100)}"} for size in sizes]
+            sizes = [rng.randrange(1, 100) for _ in range(rng.randrange(1, 20))]
+            rows = [{"bytes": size, "source": f"source {rng.randrange(100)}"} for size in sizes]
             while not self.is_aborted.wait(0.01):
                 with contextlib.suppress(Problem):
-                    answer = member.ask("POST", "usage", {"slave": member.name, "sequence": sequence, "rows": rows})
-                    if answer.status == 200 and answer.json()["results"][0]["status"] in ("accepted", "duplicate"):
+                    response = member.request("POST", "usage", {"slave": member.name, "sequence": sequence, "rows": rows})
+                    if response.status == 200 and response.json()["results"][0]["status"] in ("accepted", "duplicate"):
                         self.acknowledged.append(sum(sizes))
                         break
 
     def wait_for_more(self, reports: int) -> None:
         wanted = len(self.acknowledged) + reports
-        local.wait_for("reports are acknowledged", START_SECONDS, lambda: (len(self.acknowledged) >= wanted, "they are not"))
+        wait_until("reports are acknowledged", lambda: len(self.acknowledged) >= wanted)
 
-    def finish(self, seconds: float = START_SECONDS) -> int:
+    def finish(self, seconds: float = TIMEOUT_SECONDS) -> int:
         """Ends when the reports under way are acknowledged, or after this time; the acknowledged bytes."""
         self.is_ending.set()
         end = time.monotonic() + seconds
@@ -133,17 +133,17 @@ Case = Iterator[str | None]
 
 def nodes(site: Site) -> Case:
     """Under load: the leader, a follower, two nodes or all three, and sometimes again while they start."""
-    members, lot = site.form(3), site.lot
-    load = Load(members, lot)
+    members, rng = site.form(3), site.rng
+    load = Load(members, rng)
     site.cleanup.callback(load.finish, 0)
     for number in range(site.count):
-        load.wait_for_more(lot.randrange(5, 100))
-        ranked = site.cluster.by_rank()
+        load.wait_for_more(rng.randrange(5, 100))
+        ranked = site.cluster.leader_first()
         victims = [ranked, ranked[:1], ranked, ranked[-1:], ranked[:2]][number % 5]
         site.cut(victims)
         if number % 3 == 0:
-            starting = lot.choice(victims)
-            starting.sync_file.write_text(f"{lot.randrange(1, START_SYNCS)}\n", encoding="utf-8")
+            starting = rng.choice(victims)
+            starting.sync_file.write_text(f"{rng.randrange(1, START_SYNCS)}\n", encoding="utf-8")
             for member in victims:
                 member.spawn()
             assert starting.daemon
@@ -153,25 +153,29 @@ def nodes(site: Site) -> Case:
             victims = [starting]
         site.boot(victims)
     total = load.finish()
-    site.expect(total)
+    site.expect_total(total)
     yield f"{len(load.acknowledged):,} reports with {total:,} bytes acknowledged, and counted once on every node"
+
+
+def has_reloaded(member: FaultyMember) -> bool:
+    return "reloaded" in member.log.read_text(encoding="utf-8")
 
 
 def copied_files(site: Site) -> Case:
     """Right after the nodes have taken copied certificates, and after one has started in a copied data directory."""
     members = site.form(3)
     for member in members:
-        new, log = site.home / f"{member.name}.certs", site.home / f"{member.name}.log"
+        new = site.home / f"{member.name}.certs"
         renewal = ["--operator-dir", site.home / "operator", "--node", member.id, "--out-dir", new, "--host", "127.0.0.1"]
-        done(run(site.mains.binary, ["cluster", "cert", *renewal]))
-        system("install", "-m", "600", *new.iterdir(), member.data / "identity")
-        local.wait_for("it reloads", START_SECONDS, lambda log=log: ("reloaded" in log.read_text(encoding="utf-8"), "not yet"))
+        run(site.mains.binary, "cluster", "cert", *renewal)
+        run("install", "-m", "600", *new.iterdir(), member.data / "identity")
+        wait_until("the node reloads its certificates", partial(has_reloaded, member))
         site.disks[member.name].commit_journal()
         site.cut([member], at_random=False)
         site.boot([member])
         if (member.data / "identity/node.pem").read_bytes() != (new / "node.pem").read_bytes():
             raise Problem(f"{member.name} has its old certificate again")
-    load = Load(members, site.lot)
+    load = Load(members, site.rng)
     site.cleanup.callback(load.finish, 0)
     for member in members:
         load.wait_for_more(20)
@@ -184,32 +188,32 @@ def copied_files(site: Site) -> Case:
         site.boot([member])
         site.cut([member], at_random=False)
         site.boot([member])
-    site.expect(load.finish())
+    site.expect_total(load.finish())
     yield "every node started with its new certificates, and from its moved data"
 
 
 class Logs:
     """A long log that is rotated, a short one, and many that grow at once. Nothing syncs them."""
 
-    def __init__(self, folder: Path, lot: random.Random) -> None:
-        self.folder, self.lot, self.written, self.rotations = folder, lot, 0, itertools.count(1)
+    def __init__(self, folder: Path, rng: random.Random) -> None:
+        self.folder, self.rng, self.written, self.rotations = folder, rng, 0, itertools.count(1)
         folder.mkdir()
         self.append("long.log", 2_000_000)
         # Only its beginning is old enough to be on disk.
-        system("sync", "--file-system", folder)
+        run("sync", "--file-system", folder)
 
     def append(self, name: str, size: int) -> None:
         with open(self.folder / name, "ab") as log:
-            self.written += log.write(self.lot.randbytes(size // 2).hex("\n", 40).encode() + b"\n")
+            self.written += log.write(self.rng.randbytes(size // 2).hex("\n", 40).encode() + b"\n")
 
     def grow(self, seconds: float, many: bool = False) -> None:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            self.append("long.log", self.lot.randrange(100, 20_000))
-            self.append("short.log", self.lot.randrange(20, 100))
+            self.append("long.log", self.rng.randrange(100, 20_000))
+            self.append("short.log", self.rng.randrange(20, 100))
             for number in range(50 if many else 0):
                 self.append(f"{number}.log", 100)
-            if self.lot.random() < 0.005:
+            if self.rng.random() < 0.005:
                 (self.folder / "long.log").rename(self.folder / f"long.log.{next(self.rotations)}")
             time.sleep(0.02)
 
@@ -234,24 +238,24 @@ def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS, keeps_ze
     """Runs an agent on a disk of its own, cuts it again and again, and lets it report the rest."""
     name = f"agent-{len(site.disks)}"
     member, disk = site.cluster.members[0], site.disk(name, kind)
-    done(member.command("settings", "set", "--report-interval", "1s"))
-    logs, state = Logs(disk.path / "logs", site.lot), disk.path / "state"
+    member.command("settings", "set", "--report-interval", "1s")
+    logs, state = Logs(disk.path / "logs", site.rng), disk.path / "state"
     agent = ["agent", "--slave", name, "--state-dir", state, "--watch", logs.folder, "--scan-interval-ms", 100]
     agent += ["--addr", member.api, "--token-file", site.home / "token"]
     for number in range(cuts):
         before, daemon = site.counted(member), site.start(name, agent, syncs)
-        end = time.monotonic() + START_SECONDS
+        end = time.monotonic() + TIMEOUT_SECONDS
         while site.counted(member) == before:
             if time.monotonic() > end or daemon.process.poll() is not None:
-                raise Problem(f"the agent reports nothing:\n{daemon.last_words()}")
+                raise Problem(f"the agent reports nothing:\n{daemon.log_tail()}")
             logs.grow(0.2)
-        logs.grow(site.lot.uniform(0.1, 1.2), many=number % 3 == 2)
+        logs.grow(site.rng.uniform(0.1, 1.2), many=number % 3 == 2)
         site.mains.cut([daemon], [disk], at_random=syncs == ALL_SYNCS)
         if not keeps_zeros:
             logs.drop_zeros()
         # After a boot, programs may write before the agent looks.
-        logs.grow(site.lot.choice([0, 0.2]))
-    done(run(site.mains.binary, [*agent, "--once"]))
+        logs.grow(site.rng.choice([0, 0.2]))
+    run(site.mains.binary, *agent, "--once")
     return logs
 
 
@@ -260,7 +264,7 @@ def agent(site: Site) -> Case:
     (member,), cuts = site.form(1), max(1, site.count // 4)
     all_logs = [cut_agent(site, kind, cuts) for kind in ("ext4", "xfs")]
     written, kept = sum(logs.written for logs in all_logs), sum(logs.kept() for logs in all_logs)
-    site.expect(kept)
+    site.expect_total(kept)
     # The agent cannot tell all zeros that stand for lost bytes from data, so there its total is only within bounds.
     logs = cut_agent(site, "ext4", cuts, keeps_zeros=True)
     counted_zeros = site.counted(member) - kept - logs.kept()
@@ -282,7 +286,7 @@ def no_syncs(site: Site) -> Case:
     member.kill()
     member.sync_file.write_text(f"{NO_SYNCS}\n", encoding="utf-8")
     site.boot([member])
-    load = Load([member], site.lot)
+    load = Load([member], site.rng)
     site.cleanup.callback(load.finish, 0)
     load.wait_for_more(50)
     total = load.finish()
@@ -304,7 +308,7 @@ def no_syncs(site: Site) -> Case:
 
 def interrupt(site: Site, disk: Disk, data: Path, command: Sequence[object]) -> Iterator[Daemon]:
     """Starts a command again and again, each time to be cut at a later sync, until the data directory is complete."""
-    for sync in itertools.count(site.lot.randint(1, SYNC_STEP), SYNC_STEP):
+    for sync in itertools.count(site.rng.randint(1, SYNC_STEP), SYNC_STEP):
         if (data / "node.toml").exists():
             return
         daemon = site.start(disk.path.name, command, sync)
@@ -319,28 +323,24 @@ def has_begun(data: Path) -> bool:
 
 def commands(site: Site) -> Case:
     """During `cluster init` and `cluster join`, which are then repeated."""
-    cluster, password = site.cluster, site.home / "password"
+    cluster = site.cluster
     first, second = site.disk("n1"), site.disk("n2")
     site.cleanup.callback(cluster.close)
     one, two = FaultyMember(cluster, 1), FaultyMember(cluster, 2)
     one.data, two.data = first.path / "data", second.path / "data"
     operator = ["--operator-dir", first.path / "operator", "--host", "127.0.0.1"]
-    password.write_text(PASSWORD, encoding="utf-8")
 
-    def where(member: FaultyMember) -> list[object]:
-        return ["--data-dir", member.data, "--peer", member.peer, "--api", member.api, "--node-name", member.name]
-
-    init = ["cluster", "init", *where(one), *operator, "--name", "power", "--admin-password-file", password]
+    init = ["cluster", "init", *one.setup_flags(), *operator, "--name", "power", "--admin-password-file", cluster.password_file]
     for daemon in interrupt(site, first, one.data, init):
         site.mains.cut([daemon], [first])
     cluster.members.append(one)
     site.boot([one])
-    local.write_secret(site.home / "token", local.wait_for("there is a token", START_SECONDS, one.new_token))
-    done(one.command("cluster", "ticket", *operator, "--out", site.home / "ticket"))
+    cluster.sign_in()
+    one.command("cluster", "ticket", *operator, "--out", site.home / "ticket")
     # Copied as an operator would, without a sync.
     ticket = shutil.copy(site.home / "ticket", second.path)
     has_waited = False
-    for daemon in interrupt(site, second, two.data, ["cluster", "join", *where(two), "--ticket", ticket]):
+    for daemon in interrupt(site, second, two.data, ["cluster", "join", *two.setup_flags(), "--ticket", ticket]):
         waits = has_begun(two.data) and not has_waited
         site.mains.cut([daemon], [second])
         if waits:
@@ -353,8 +353,8 @@ def commands(site: Site) -> Case:
             shutil.copy(site.home / "ticket", ticket)
     cluster.members.append(two)
     site.boot([two])
-    done(one.command("cluster", "promote", two.id))
-    site.expect(0)
+    one.command("cluster", "promote", two.id)
+    site.expect_total(0)
     yield f"both went on, the join also after {BOOT_SECONDS} s, and made a cluster of two voters"
 
 
@@ -363,7 +363,7 @@ def prepared(site: Site) -> Case:
     api, peer, metrics = local.free_ports(3)
     operator, disks = site.home / "operator", [site.disk(f"n{number}") for number in (1, 2, 3)]
     ports = ["--api-port", api, "--peer-port", peer]
-    done(run(site.mains.binary, ["cluster", "prepare", *HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports]))
+    run(site.mains.binary, "cluster", "prepare", *HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports)
     listen = {"--listen": api, "--peer-listen": peer, "--metrics-listen": metrics}
     serve = [
         ["serve", "--data-dir", disk.path, "--prepared", site.home / f"{host}.node"]
@@ -392,18 +392,15 @@ def prepared(site: Site) -> Case:
     login = ["--ca", operator / "ca.pem", "--user", "admin", "--password-file", operator / "admin.password"]
     login += ["--addr", f"https://{HOSTS[0]}:{api}"]
 
-    def all_vote() -> tuple[bool, str]:
-        try:
-            if any(ask(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in HOSTS):
-                return False, running[-1].last_words()
-        except Problem as problem:
-            return False, str(problem)
-        status = run(site.mains.binary, ["cluster", "status", "-o", "json", *login])
+    def all_vote() -> bool | Pending:
+        if any(request(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in HOSTS):
+            return Pending(running[-1].log_tail())
+        status = run(site.mains.binary, "cluster", "status", "-o", "json", *login, check=False)
         members = json.loads(status.stdout or "{}").get("members", [])
-        return [member["id"] for member in members if member["role"] != "learner"] == [1, 2, 3], status.stdout + status.stderr
+        return [member["id"] for member in members if member["role"] != "learner"] == [1, 2, 3] or Pending(status)
 
-    local.wait_for("the nodes 1, 2 and 3 vote", START_SECONDS, all_vote)
-    done(run(site.mains.binary, ["journal", "verify", *login]))
+    wait_until("the nodes 1, 2 and 3 vote", all_vote, ignore=(NoResponse,))
+    run(site.mains.binary, "journal", "verify", *login)
     yield f"all went on, the last also after {BOOT_SECONDS} s, and made a cluster of three voters"
 
 
@@ -433,7 +430,7 @@ def run_cases(names: Sequence[str], mains: Mains, home: Path, count: int) -> lis
             before, begun = mains.cuts, time.monotonic()
             try:
                 result = next(case)
-            except (Problem, local.Problem) as problem:
+            except Problem as problem:
                 result = f"FAILED: {problem}"
                 failed.append(name)
             cuts[name] += mains.cuts - before
@@ -447,18 +444,16 @@ def run_cases(names: Sequence[str], mains: Mains, home: Path, count: int) -> lis
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak power", description=__doc__)
-    parser.add_argument("kind", choices=["power"], help=argparse.SUPPRESS)
     parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
     parser.add_argument("--count", type=int, default=30, help="rounds of `nodes`; `agent` has three quarters (default: 30)")
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of what is random (default: the time)")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the disks' images and the logs")
-    arguments, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
-    signal.signal(signal.SIGTERM, ended)
+    arguments, binary = parser.parse_args(), current_binary()
     begun = time.monotonic()
-    with tempfile.TemporaryDirectory() as folder:
-        home = (arguments.keep or Path(folder)).resolve()
+    with temp_dir() as folder:
+        home = (arguments.keep or folder).resolve()
         home.mkdir(exist_ok=not arguments.keep)
-        mains = Mains(binary, Path(folder), random.Random(arguments.seed))
+        mains = Mains(binary, folder, random.Random(arguments.seed))
         failed = run_cases([name for name in CASES if name in (arguments.case or CASES)], mains, home, arguments.count)
     if failed:
         sys.exit(f"failed with seed {arguments.seed}: {', '.join(failed)}")
@@ -466,4 +461,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

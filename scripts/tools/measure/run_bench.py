@@ -1,6 +1,6 @@
 """The entry point of scripts/bench. It passes the proxy to scripts/py/bench.py, which must not import from here."""
 
-from nodes import script
+from testkit.legacy import script
 
 from measure.proxy import Link, Proxy
 

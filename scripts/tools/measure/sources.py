@@ -11,68 +11,38 @@ import json
 import os
 import re
 import shutil
-import socket
-import subprocess
 import sys
-import tempfile
-import threading
 import time
-from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from nodes import ROOT, Problem, ask, basic, say
-from packages.load import expect
-from packages.stack import run, wait_for
+from packages.debian import unpack_packages
+from testkit import ROOT
+from testkit.checks import Pending, expect, say, wait_until
+from testkit.cluster import Member, start_cluster
+from testkit.process import Daemon
+from testkit.tool import run_main, temp_dir
+from testkit.web import MockServer, Request, Response, free_address, mock_server, request
 
-SOURCES, HANGING = 1_000, 100
 EXPIRES_MS = int(time.time() + 10 * 86_400) * 1_000
+# One source in this many never responds in time.
+HANGING_EVERY = 10
+ROUND_SECONDS = 60
+# The times at which each source's license was read.
 reads: dict[int, list[float]] = {}
-slack: list[str] = []
 
 
-class Servers(BaseHTTPRequestHandler):
-    """Elasticsearch clusters by their numbers, and Slack's webhook."""
+def elasticsearch(received: Request) -> object:
+    """Responds for the cluster whose number starts the path."""
+    number = int(received.path.split("/")[1])
+    if number % HANGING_EVERY == 1:
+        time.sleep(40)
+        return 503
+    if "_license" in received.path:
+        reads.setdefault(number, []).append(time.monotonic())
 
-    def do_GET(self) -> None:
-        number, path = int(self.path.split("/")[1]), self.path
-        if number % (SOURCES // HANGING) == 1:
-            time.sleep(40)
-            return
-        terms = {"uid": str(number), "type": "gold", "issued_to": "Search <EU>", "max_nodes": 5}
-        if "_license" in path:
-            reads.setdefault(number, []).append(time.monotonic())
-        expiry = {"expiry_date_in_millis": EXPIRES_MS} if number == 0 else {}
-        self.respond(json.dumps({"license": terms | expiry, "nodes": {name: {"roles": ["data"]} for name in "abc"}}))
-
-    def do_POST(self) -> None:
-        slack.append(json.loads(self.rfile.read(int(self.headers["content-length"])))["attachments"][0]["text"])
-        self.respond("ok")
-
-    def respond(self, body: str) -> None:
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(body.encode())
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
-@contextlib.contextmanager
-def running(log: Path, command: str) -> Iterator[None]:
-    with log.open("wb") as file, subprocess.Popen(command.split(), stdout=file, stderr=file, cwd=log.parent) as process:
-        try:
-            yield
-        except Problem:
-            say(f"{log.name}: {log.read_text(encoding='utf-8')[-600:]}")
-            raise
-        finally:
-            process.terminate()
+    terms = {"uid": str(number), "type": "gold", "issued_to": "Search <EU>", "max_nodes": 5}
+    expiry = {"expiry_date_in_millis": EXPIRES_MS} if number == 0 else {}
+    return {"license": terms | expiry, "nodes": {name: {"roles": ["data"]} for name in "abc"}}
 
 
 def edit(file: Path, *changes: tuple[str, str]) -> None:
@@ -83,7 +53,9 @@ def edit(file: Path, *changes: tuple[str, str]) -> None:
     file.write_text(text, encoding="utf-8")
 
 
-def start_alerting(stack: contextlib.ExitStack, work: Path, api: str, metrics: str, webhook: str) -> None:
+def start_alerting(stack: contextlib.ExitStack, work: Path, node: Member, webhook: str) -> None:
+    unpack_packages(work / "debian", "prometheus", "prometheus-alertmanager")
+
     smtp, for_mail, for_slack = free_address(), free_address(), free_address()
     shutil.copytree(ROOT / "prometheus", work, dirs_exist_ok=True)
     (work / "slack.url").write_text(webhook, encoding="utf-8")
@@ -91,10 +63,16 @@ def start_alerting(stack: contextlib.ExitStack, work: Path, api: str, metrics: s
     edit(work / "alertmanager.slack.yml", ("/run/secrets", str(work)))
     edit(work / "alertmanager.mail.yml", ("mail.example.com:587", f"{smtp}\n        require_tls: false"), (r" +auth_.*\n", ""))
     managers = ('"alertmanager:9093"', f'"{for_mail}", "{for_slack}"')
-    edit(work / "prometheus.yml", (r'"n1:8091.*8091"', f'"{metrics}"'), managers, ("https://127.0.0.1:8089", f"http://{api}"))
+    edit(
+        work / "prometheus.yml",
+        (r'"n1:8091.*8091"', f'"127.0.0.1:{node.metrics_port}"'),
+        managers,
+        ("https://127.0.0.1:8089", node.api),
+    )
+    variables = {"PYTHONPATH": os.environ["QM_AIOSMTPD"]}
     manager = "debian/usr/bin/prometheus-alertmanager --cluster.listen-address="
     for name, command in {
-        "smtp": f"env PYTHONPATH=python {sys.executable} -m aiosmtpd -n -l {smtp} -c aiosmtpd.handlers.Mailbox mail",
+        "smtp": f"{sys.executable} -m aiosmtpd -n -l {smtp} -c aiosmtpd.handlers.Mailbox mail",
         "mail": f"{manager} --config.file=alertmanager.mail.yml --storage.path=1 --web.listen-address={for_mail}",
         "slack": f"{manager} --config.file=alertmanager.slack.yml --storage.path=2 --web.listen-address={for_slack}",
         "prometheus": f"debian/usr/bin/prometheus --config.file=prometheus.yml --storage.tsdb.path=3"
@@ -104,61 +82,63 @@ def start_alerting(stack: contextlib.ExitStack, work: Path, api: str, metrics: s
             # Debian's build reads its default templates from a fixed place.
             (work / f"{name}.sh").write_text(f"mount --bind debian/usr/share /usr/share && exec {command}", encoding="utf-8")
             command = f"unshare --mount --map-root-user sh {name}.sh"
-        stack.enter_context(running(work / f"{name}.log", command))
+        stack.enter_context(Daemon(*command.split(), log=work / f"{name}.log", env=variables, cwd=work))
 
 
-def check_pace(began: float, api: str, login: dict[str, str]) -> None:
-    healthy = SOURCES - HANGING
-    wait_for("two rounds", lambda: [] if sum(len(times) > 1 for times in reads.values()) == healthy else [f"{len(reads)} read"])
+def check_pace(began: float, node: Member, count: int) -> None:
+    hanging = len(range(1, count, HANGING_EVERY))
+    healthy = count - hanging
+
+    def all_read_twice() -> bool | Pending:
+        twice = sum(len(times) > 1 for times in list(reads.values()))
+        return twice == healthy or Pending(f"{twice} of {healthy}")
+
+    wait_until("every healthy source was read twice", all_read_twice, 3 * ROUND_SECONDS)
     first, longest = max(times[0] for times in reads.values()) - began, max(times[1] - times[0] for times in reads.values())
-    sources = ask(f"http://{api}", "GET", "/api/v1/sources?all=true", headers=login).json()["items"]
-    expect(sorted(one["problem"] or "" for one in sources) == [""] * healthy + ["timeout"] * HANGING, "only those that hang fail")
-    say(f"{SOURCES} sources, {HANGING} of them hanging: the others were read after {first:.1f} s, and again in {longest:.1f} s")
+    sources = node.request("GET", "sources?all=true").json()["items"]
+    expect(
+        sorted(one.get("problem", "") for one in sources) == [""] * healthy + ["timeout"] * hanging, "only those that hang fail"
+    )
+    say(f"{count} sources, {hanging} of them hanging: the others were read after {first:.1f} s, and again in {longest:.1f} s")
 
 
-def check_messages(work: Path, api: str) -> None:
+def check_messages(work: Path, api: str, slack: MockServer) -> None:
     def mails() -> list[str]:
         found = [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in work.glob("mail/new/*")]
         texts = [f"{one['subject']}\n\n{body.get_content()}" for one in found if (body := one.get_body())]
         return [text for text in texts if text.startswith("License Search <EU> of s0 expires in 10 days")]
 
-    wait_for("the mail", lambda: [] if mails() else ["it has not come"])
-    wait_for("Slack", lambda: [] if any("Search &lt;EU> of s0 expires in 10 days" in text for text in slack) else [str(slack)])
-    [(path, anchor)] = re.findall(rf"http://{api}(\S+)#(\w+)", mails()[0])
-    expect(f'id="{anchor}"' in ask(f"http://{api}", "GET", path).text, "the mail's link opens its section of the manual")
+    def is_in_slack() -> bool | Pending:
+        texts = [json.loads(received.body)["attachments"][0]["text"] for received in slack.requests]
+        return any("Search &lt;EU> of s0 expires in 10 days" in text for text in texts) or Pending(texts)
+
+    wait_until("the mail has arrived", mails, 3 * ROUND_SECONDS)
+    wait_until("the Slack message has arrived", is_in_slack, 3 * ROUND_SECONDS)
+    [(path, anchor)] = re.findall(rf"{api}(\S+)#(\w+)", mails()[0])
+    expect(f'id="{anchor}"' in request(api, "GET", path).text, "the mail's link opens its section of the manual")
     say(f"this mail came, and the same in Slack:\n{mails()[0]}")
 
 
-def campaign(work: Path, binary: Path) -> None:
-    run("env", "-C", work, "apt-get", "download", "prometheus", "prometheus-alertmanager")
-    for package in work.glob("*.deb"):
-        run("dpkg-deb", "--extract", package, work / "debian")
-    run(sys.executable, "-m", "pip", "install", "--quiet", "--target", work / "python", "aiosmtpd")
-    ThreadingHTTPServer.request_queue_size = SOURCES
-    servers, api, metrics = ThreadingHTTPServer(("127.0.0.1", 0), Servers), free_address(), free_address()
-    threading.Thread(target=servers.serve_forever, daemon=True).start()
-    url, log = f"http://127.0.0.1:{servers.server_port}", work / "node.log"
-    with contextlib.ExitStack() as stack:
-        stack.enter_context(running(log, f"{binary} serve --dev --listen {api} --metrics-listen {metrics}"))
-        wait_for("the node", lambda: [] if "password" in log.read_text(encoding="utf-8") else ["it has not started"])
-        [password] = re.findall(r"password (\w+)", log.read_text(encoding="utf-8"))
-        (work / "password").write_text(password, encoding="utf-8")
-        sources = "".join(f'[[source]]\nname = "s{n}"\nkind = "elastic"\nurl = "{url}/{n}"\n' for n in range(SOURCES))
-        settings = f'state_dir = "agent"\naddr = ["http://{api}"]\nuser = "admin"\npassword_file = "password"\n{sources}'
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/soak sources", description=__doc__)
+    parser.add_argument("--sources", type=int, default=1_000, help="number of sources (default: %(default)s)")
+    count = parser.parse_args().sources
+
+    with temp_dir() as work, start_cluster(work, 1) as cluster, contextlib.ExitStack() as stack:
+        [node] = cluster.members
+        url = stack.enter_context(mock_server(elasticsearch)).url
+        slack = stack.enter_context(mock_server({"/": Response(200, "text/plain", "ok")}))
+        start_alerting(stack, work, node, slack.url)
+
+        sources = "".join(f'[[source]]\nname = "s{n}"\nkind = "elastic"\nurl = "{url}/{n}"\n' for n in range(count))
+        settings = f'state_dir = "agent"\naddr = ["{node.api}"]\ntoken_file = "token"\n{sources}'
         (work / "agent.toml").write_text(settings, encoding="utf-8")
         began = time.monotonic()
-        stack.enter_context(running(work / "agent.log", f"{binary} agent --config agent.toml"))
-        start_alerting(stack, work, api, metrics, url)
-        check_pace(began, api, {"Authorization": basic("admin", password)})
-        check_messages(work, api)
+        stack.enter_context(Daemon(node.binary, "agent", "--config", "agent.toml", log=work / "agent.log", cwd=work))
+
+        check_pace(began, node, count)
+        check_messages(work, node.api, slack)
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="scripts/soak sources", description=__doc__)
-    parser.add_argument("kind", help=argparse.SUPPRESS)
-    parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="quartermaster-sources-") as folder:
-        try:
-            campaign(Path(folder), Path(os.environ["QUARTERMASTER_BIN"]).resolve())
-        except Problem as problem:
-            raise SystemExit(f"error: {problem}") from None
+    run_main(main)

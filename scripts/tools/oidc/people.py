@@ -4,12 +4,14 @@ import os
 import secrets
 from pathlib import Path
 
-from author import PASSWORD
 from console.browser import Browser
-from harness import Cluster, Member
-from nodes import Daemon, local, say
+from testkit.checks import expect, say, wait_until
+from testkit.client import PASSWORD
+from testkit.cluster import Cluster, Member
+from testkit.legacy import local
+from testkit.process import Daemon
 
-from oidc.site import Site, administer, expect, items, until
+from oidc.site import Site, items
 
 
 def start_provider(site: Site, cluster: Cluster[Member]) -> Daemon:
@@ -18,10 +20,14 @@ def start_provider(site: Site, cluster: Cluster[Member]) -> Daemon:
     secret, file = f"{secrets.token_hex(16)}+:%", site.home / "client.secret"
     local.write_secret(file, secret)
     site.configure(cluster, name="corp", issuer=issuer, client_id="quartermaster", client_secret_file=file, redirect=redirect)
-    expect(cluster.members[0].command("oidc", "check").returncode == 5, "the nodes start before the provider does")
+    expect(
+        cluster.members[0].command("oidc", "check", check=False).returncode == 5,
+        "the nodes start before the provider does",
+        show=True,
+    )
     program = Path(__file__).with_name("provider.mjs")
     provider = site.start("provider", "node", program, os.environ["QM_OIDC_PROVIDER"], issuer, redirect, secret)
-    until("`oidc check` passes", 60, lambda: cluster.members[0].command("oidc", "check").returncode == 0)
+    wait_until("`oidc check` passes", lambda: cluster.members[0].command("oidc", "check", check=False).returncode == 0)
     return provider
 
 
@@ -42,8 +48,8 @@ def check(site: Site) -> None:
     cluster = site.cluster()
     first, second, _ = cluster.members
     provider = start_provider(site, cluster)
-    administer(cluster, "user-group put operators --role operator")
-    administer(cluster, "user-group link operators --provider corp --group license-admins")
+    cluster.command("user-group", "put", "operators", "--role", "operator")
+    cluster.command("user-group", "link", "operators", "--provider", "corp", "--group", "license-admins")
     browser = Browser(site.home)
     site.stack.enter_context(browser.driver)
 
@@ -51,11 +57,17 @@ def check(site: Site) -> None:
     first.kill()
     sign_in(browser, "alice")
     browser.sees("alice", "Pools")
-    expect(browser.driver.current_url == f"{second.api}/ui/pools", "alice starts on n1, which is killed, and finishes on n2")
+    expect(
+        browser.driver.current_url == f"{second.api}/ui/pools",
+        "alice starts on n1, which is killed, and finishes on n2",
+        show=True,
+    )
     first.start()
     browser.driver.get(f"{first.api}/ui/user?name=alice")
     browser.sees("operators")
-    expect(len(items(cluster, "journal?kind=sign_in")) == 1, "her session works on n1, and the journal has her sign-in")
+    expect(
+        len(items(cluster, "journal?kind=sign_in")) == 1, "her session works on n1, and the journal has her sign-in", show=True
+    )
 
     for login, reason in [("bob", "not in any group"), ("admin", "belongs to another account")]:
         begin(browser, f"{first.api}/ui/")
@@ -65,8 +77,8 @@ def check(site: Site) -> None:
         sign_in(browser, login)
         browser.sees("Sign-in failed", reason)
         faults += browser.faults(axe)
-        expect(not faults, " ".join([f"{login} is refused, and the pages have no faults", *faults]))
-    expect({user["name"] for user in items(cluster, "users")} == {"admin", "alice"}, "only alice has got an account")
+        expect(not faults, " ".join([f"{login} is refused, and the pages have no faults", *faults]), show=True)
+    expect({user["name"] for user in items(cluster, "users")} == {"admin", "alice"}, "only alice has got an account", show=True)
 
     provider.kill()
     second.stop()

@@ -8,10 +8,12 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import Cluster, Member, done
-from nodes import Daemon, local, run, say
+from testkit.checks import Problem, expect, say, wait_until
+from testkit.cluster import Cluster, Member
+from testkit.legacy import local
+from testkit.process import Daemon, run
 
-from oidc.site import Site, administer, expect, items, until
+from oidc.site import Site, items
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 AUDIENCE = "https://quartermaster.example"
@@ -32,13 +34,13 @@ class ApiServer:
         urls = f"--listen-client-urls {self.etcd} --advertise-client-urls {self.etcd} --listen-peer-urls http://127.0.0.1:{peer}"
         site.start("etcd", "etcd", "--data-dir", "etcd", *urls.split())
         self.daemon = self.start_with_new_key()
-        done(self.kubectl("create namespace logging"))
+        self.kubectl("create namespace logging")
         for account in ("agent", "job", "other", "quartermaster"):
-            done(self.kubectl(f"create serviceaccount {account} --namespace logging"))
+            self.kubectl(f"create serviceaccount {account} --namespace logging")
 
     def start_with_new_key(self) -> Daemon:
         key = self.site.home / "accounts.key"
-        subprocess.run(["openssl", "genrsa", "-out", key, "2048"], capture_output=True, check=True)
+        run("openssl", "genrsa", "-out", key, "2048")
         options = (
             f"--etcd-servers {self.etcd} --cert-dir api --token-auth-file tokens.csv --authorization-mode RBAC"
             f" --service-account-issuer {ISSUER} --service-account-key-file {key} --service-account-signing-key-file {key}"
@@ -46,19 +48,22 @@ class ApiServer:
             " --endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24"
         )
         daemon = self.site.start("kube-apiserver", "kube-apiserver", *options.split())
-        until("the API server runs with a new signing key", 180, lambda: self.kubectl("get --raw /readyz").returncode == 0)
+        wait_until(
+            "the API server runs with a new signing key",
+            lambda: self.kubectl("get --raw /readyz"),
+            180,
+            interval=1,
+            ignore=(Problem,),
+        )
         return daemon
 
     def kubectl(self, line: str) -> subprocess.CompletedProcess[str]:
         access = ["--server", self.url, "--certificate-authority", self.ca, "--token", self.admin]
-        return run(
-            Path("kubectl"), [*line.split(), *access, "--kubeconfig", "/dev/null", "--cache-dir", self.site.home / "cache"]
-        )
+        return run("kubectl", *line.split(), *access)
 
     def project(self, account: str, audience: str | None = AUDIENCE) -> Path:
         """Issues a token, and replaces the account's file atomically, as the kubelet does."""
         issued = self.kubectl(f"create token {account} --namespace logging" + (f" --audience {audience}" if audience else ""))
-        done(issued)
         fresh = self.site.home / "fresh.jwt"
         local.write_secret(fresh, issued.stdout)
         return fresh.replace(self.site.home / f"{account}.jwt")
@@ -71,7 +76,7 @@ class Pods:
         keys = {"keys_url": f"{self.api.url}/openid/v1/jwks", "ca": self.api.ca}
         own = self.api.project("quartermaster", audience=None)
         site.configure(self.cluster, name="kubernetes", issuer=ISSUER, audience=AUDIENCE, token_file=own, **keys)
-        done(run(site.binary, ["license", "keygen", "--out", "issuer.pem"], cwd=site.home))
+        run(site.binary, "license", "keygen", "--out", "issuer.pem", cwd=site.home)
         for line in [
             f"license issue --quota 1GB --seats sim=1 --key {site.home}/issuer.pem",
             "user create agents --role reporter --no-password",
@@ -81,7 +86,7 @@ class Pods:
             " --claim /kubernetes.io/serviceaccount/name=job",
             "oidc check",
         ]:
-            administer(self.cluster, line)
+            self.cluster.command(*line.split())
 
     def access(self, account: str) -> list[object]:
         addresses = ",".join(member.api for member in self.cluster.members)
@@ -113,19 +118,22 @@ def append(file: Path, size: int) -> None:
 
 def check_rotation(site: Site) -> None:
     pods, file = Pods(site), site.home / "app.txt"
-    administer(pods.cluster, "settings set --session 1m --report-interval 1s")
+    pods.cluster.command("settings", "set", "--session", "1m", "--report-interval", "1s")
     for audience, reason in [(None, "(claim aud)"), (AUDIENCE, "no user trusts")]:
         pods.api.project("other", audience)
-        refused = run(site.binary, ["whoami", *pods.access("other")])
-        expect(refused.returncode == 4 and reason in refused.stderr, f"another pod is refused: {refused.stderr.splitlines()[:1]}")
+        refused = run(site.binary, "whoami", *pods.access("other"), check=False)
+        expect(
+            refused.returncode == 4 and reason in refused.stderr,
+            f"another pod is refused: {refused.stderr.splitlines()[:1]}",
+            show=True,
+        )
 
     old = pods.api.project("agent").read_text(encoding="utf-8")
     pods.api.project("job")
     append(file, 1_000)
     agent, holder = pods.start_agent("agent", file, 500), pods.start_job("holder")
-    until(
+    wait_until(
         "the job has the seat, and the agent has reported",
-        60,
         lambda: (site.home / "holder.started").exists() and pods.counted() == 1_000,
     )
     waiter = pods.start_job("waiter")
@@ -138,32 +146,34 @@ def check_rotation(site: Site) -> None:
         pods.api.project(account, audience)
     time.sleep(65)
     append(file, 234)
-    until("after its login has expired, the agent reports with the rotated token", 120, lambda: pods.counted() == 1_234)
-    expect(first and not first & pods.logins("agents"), "its first login is gone")
-    administer(pods.cluster, "oidc check")
-    answer = pods.cluster.members[0].ask("POST", "login/oidc", {"id_token": old.strip()})
-    expect(answer.status == 401, f"the old token is refused with {answer.status}")
+    wait_until("after its login has expired, the agent reports with the rotated token", lambda: pods.counted() == 1_234, 120)
+    expect(first and not first & pods.logins("agents"), "its first login is gone", show=True)
+    pods.cluster.command("oidc", "check")
+    response = pods.cluster.members[0].request("POST", "login/oidc", {"id_token": old.strip()})
+    expect(response.status == 401, f"the old token is refused with {response.status}", show=True)
 
-    expect(holder.process.poll() is None and not (site.home / "waiter.started").exists(), "the job still holds its seat")
+    expect(
+        holder.process.poll() is None and not (site.home / "waiter.started").exists(), "the job still holds its seat", show=True
+    )
     for name, job in [("holder", holder), ("waiter", waiter)]:
         (site.home / f"{name}.end").touch()
-        expect(job.process.wait(60) == 0 and (site.home / f"{name}.started").exists(), f"the {name} runs to its end")
-    expect(agent.stop() == 0, "the agent stops cleanly")
+        expect(job.process.wait(60) == 0 and (site.home / f"{name}.started").exists(), f"the {name} runs to its end", show=True)
+    expect(agent.stop() == 0, "the agent stops cleanly", show=True)
     written = json.dumps(items(pods.cluster, "journal?limit=1000")) + "".join(
         log.read_text(encoding="utf-8") for log in site.home.glob("*.log")
     )
-    expect(old.split(".")[2].strip() not in written, "the ID token is in no log and not in the journal")
+    expect(old.split(".")[2].strip() not in written, "the ID token is in no log and not in the journal", show=True)
 
 
 def pause_when_counted(pods: Pods, batch: list[Daemon], total: int) -> None:
-    local.wait_for("the agents report", 300, lambda: (pods.counted() == total, "some have not"))
+    wait_until("the agents report", lambda: pods.counted() == total, 300)
     for agent in batch:
         agent.process.send_signal(signal.SIGSTOP)
 
 
 def check_crowd(site: Site) -> None:
     pods, file, agents = Pods(site, nodes=1), site.home / "app.txt", site.agents
-    administer(pods.cluster, "settings set --report-interval 5s")
+    pods.cluster.command("settings", "set", "--report-interval", "5s")
     pods.api.project("agent")
     pods.api.daemon.kill()
     append(file, 10)
@@ -184,5 +194,5 @@ def check_crowd(site: Site) -> None:
             agent.process.send_signal(signal.SIGCONT)
         pause_when_counted(pods, batch, 10 * agents + 7 * (start + len(batch)))
     say("each has reported again")
-    expect(len(first) == agents and pods.logins("agents") == first, f"they still have their first {len(first)} logins")
-    expect(all(agent.process.poll() is None for agent in running), "none has exited")
+    expect(len(first) == agents and pods.logins("agents") == first, f"they still have their first {len(first)} logins", show=True)
+    expect(all(agent.process.poll() is None for agent in running), "none has exited", show=True)

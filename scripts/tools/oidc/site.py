@@ -1,13 +1,13 @@
 """What all parts of the test share."""
 
 import contextlib
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness import Cluster, Member, done
-from nodes import Daemon, Problem, local, say
+from testkit.checks import Pending, wait_until
+from testkit.cluster import Cluster, Member, start_cluster
+from testkit.process import Daemon
 
 
 @dataclass
@@ -19,7 +19,7 @@ class Site:
 
     def start(self, name: str, *command: object) -> Daemon:
         """Starts a process that ends with the test."""
-        daemon = Daemon(command, self.home / f"{name}.log", None, self.home)
+        daemon = Daemon(*command, log=self.home / f"{name}.log", cwd=self.home)
         self.stack.callback(daemon.kill)
         return daemon
 
@@ -28,10 +28,7 @@ class Site:
         (self.home / "node.toml").touch()
         # All agents connect from the same address here.
         options = ["--config", self.home / "node.toml", "--connections-per-address", 4_096]
-        cluster = Cluster(Member, self.binary, self.home, options)
-        self.stack.callback(cluster.close)
-        cluster.form(size)
-        return cluster
+        return self.stack.enter_context(start_cluster(self.home, size, flags=options))
 
     def configure(self, cluster: Cluster[Member], **provider: object) -> None:
         """Gives the nodes one provider, and restarts them one at a time."""
@@ -42,28 +39,11 @@ class Site:
             member.start()
 
 
-def administer(cluster: Cluster[Member], line: str) -> str:
-    result = cluster.members[0].command(*line.split(), then=cluster.members[1:])
-    done(result)
-    return result.stdout
-
-
 def items(cluster: Cluster[Member], path: str) -> list[Any]:
     """Retries, because a node that has to share two cores with a hundred starting agents is briefly unavailable."""
 
-    def attempt() -> tuple[Any, str]:
-        answer = cluster.members[0].ask("GET", path)
-        return answer.status == 200 and answer.json(), answer.text
+    def attempt() -> Any:
+        response = cluster.members[0].request("GET", path)
+        return response.json() if response.status == 200 else Pending(response.text)
 
-    return list(local.wait_for(f"GET {path} succeeds", 60, attempt)["records" if path.startswith("journal") else "items"])
-
-
-def expect(holds: object, what: str) -> None:
-    if not holds:
-        raise Problem(f"not true: {what}")
-    say(what)
-
-
-def until(what: str, seconds: float, holds: Callable[[], object]) -> None:
-    local.wait_for(what, seconds, lambda: (holds(), "it did not happen"))
-    say(what)
+    return list(wait_until(f"GET {path} succeeds", attempt)["records" if path.startswith("journal") else "items"])

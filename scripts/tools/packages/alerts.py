@@ -10,15 +10,16 @@ import re
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import yaml
+from testkit import ROOT
+from testkit.tool import run_main
 
 from packages.alert_variants import variants
 from packages.promql import IDENTITY, promtool
 
-FOLDER = Path(__file__).resolve().parents[3] / "prometheus"
+FOLDER = ROOT / "prometheus"
 AGGREGATIONS = "sum|min|max|avg|group|stddev|stdvar|count|count_values|bottomk|topk|quantile|limitk|limit_ratio"
 EXEMPT = (
     # A Service is the same cluster with or without a `cluster` label.
@@ -87,7 +88,7 @@ def needed(test: Json, rules: dict[str, Json]) -> set[str]:
     return names
 
 
-def run(file: Json, test: Json, groups: list[Json], rules: dict[str, Json]) -> list[str]:
+def run_test(file: Json, test: Json, groups: list[Json], rules: dict[str, Json]) -> list[str]:
     """Runs a test and its variants. Leaving out unrelated rules makes this several times faster."""
     names = needed(test, rules)
     own = [group | {"rules": [rule for rule in group["rules"] if name_of(rule) in names]} for group in groups]
@@ -108,11 +109,11 @@ def main() -> None:
     with_variants = [test for test in file["tests"] if variants(test, rules)]
     wrong += [f"{name} has no result in any test that uses the `cluster` label" for name in untested(rules, with_variants)]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        for output in pool.map(lambda test: run(file, test, groups, rules), file["tests"]):
+        for output in pool.map(lambda test: run_test(file, test, groups, rules), file["tests"]):
             wrong += output
     if wrong:
         raise SystemExit("\n".join(f"error: {one}" for one in wrong))
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

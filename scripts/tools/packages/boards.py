@@ -9,16 +9,18 @@ import argparse
 import json
 import re
 import urllib.parse
-import urllib.request
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from compat import parse_toml
+from testkit import ROOT
+from testkit.checks import expect
+from testkit.tool import run_main
+from testkit.web import request
 
 from packages.promql import IDENTITY, promtool, selectors, series
 
-ROOT = Path(__file__).resolve().parents[3]
 FOLDER = ROOT / "grafana/dashboards"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 CLUSTER = ",".join(f'{label}="${label}"' for label in IDENTITY)
@@ -241,20 +243,17 @@ def board_text(name: str, board: Json) -> str:
     return json.dumps(made, indent=1) + "\n"
 
 
-def get(url: str) -> Any:
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=30) as answer:
-        return json.load(answer)
-
-
-def ask(prometheus: str, query: str) -> list[float]:
-    """The values of a query now, without those that are no number."""
-    series = get(f"{prometheus}/api/v1/query?{urllib.parse.urlencode({'query': filled(query)})}")["data"]["result"]
+def query_values(prometheus: str, query: str) -> list[float]:
+    """Returns the current values of a query, except for NaN."""
+    response = request(prometheus, "GET", f"/api/v1/query?{urllib.parse.urlencode({'query': filled(query)})}")
+    expect(response.status == 200, f"Prometheus evaluates {query}: {response.text}")
+    series = response.json()["data"]["result"]
     return [float(one["value"][1]) for one in series if one["value"][1] != "NaN"]
 
 
 def empty_panels(prometheus: str, minutes: int = 0) -> list[str]:
-    """Asks every query. Returns the panels without data, of those that should have some after so many minutes."""
-    empty = [panel for panel in panels() for query in panel.query.values() if not ask(prometheus, query)]
+    """Returns the panels that have no data, although they should after the given number of minutes."""
+    empty = [panel for panel in panels() for query in panel.query.values() if not query_values(prometheus, query)]
     return sorted({panel.title for panel in empty if panel.history <= minutes and not panel.optional})
 
 
@@ -316,4 +315,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -4,15 +4,14 @@ import argparse
 import json
 import re
 import shutil
-import subprocess
 import tempfile
 from pathlib import Path
 
 from compat import parse_toml
-from nodes import Problem
-
-from packages.load import expect
-from packages.stack import ROOT, run
+from testkit import ROOT
+from testkit.checks import Problem, expect
+from testkit.process import run
+from testkit.tool import run_main
 
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
@@ -40,7 +39,7 @@ RETENTION = {"10Gi": 8 << 30, "20G": 18 * 10**9 - (1 << 30), "1Gi": 1 << 28, "1.
 
 
 def render(chart: Path, *flags: object) -> str:
-    return run("helm", "template", "example", chart, *flags).decode()
+    return run("helm", "template", "example", chart, *flags).stdout
 
 
 def settings(manifests: str) -> dict[str, str]:
@@ -53,7 +52,7 @@ def check_files(binary: Path) -> None:
     is_current = (CHART / RULES.name).read_bytes() == RULES.read_bytes()
     expect(is_current, "the chart's alert rules are current; run `scripts/tool packages.chart write`")
     known = set(json.loads((CHART / "values.schema.json").read_bytes())["properties"]["settings"]["properties"])
-    variables = {name.lower() for name in re.findall(r"env: QUARTERMASTER_(\w+)", run(binary, "serve", "--help").decode())}
+    variables = {name.lower() for name in re.findall(r"env: QUARTERMASTER_(\w+)", run(binary, "serve", "--help").stdout)}
     missing = variables - known - {"data_dir", "prepared"}
     expect(len(variables) > 20 and not missing, f"values.schema.json has every node setting: {missing}")
 
@@ -72,8 +71,8 @@ def check_settings(chart: Path) -> None:
     parsed = json.dumps(parse_toml(text), sort_keys=True)
     expect(parsed == json.dumps({"tables": tables}, sort_keys=True), f"tables are rendered as TOML: {text}")
     for value, message in INVALID.items():
-        done = subprocess.run(["helm", "template", chart, "--set", value], capture_output=True, text=True, check=False)
-        expect(done.returncode and message in done.stderr, f"{value} is rejected: {done.stderr}")
+        result = run("helm", "template", chart, "--set", value, check=False)
+        expect(result.returncode and message in result.stderr, f"{value} is rejected: {result.stderr}")
 
 
 def check_providers(chart: Path, binary: Path) -> None:
@@ -89,8 +88,8 @@ def check_providers(chart: Path, binary: Path) -> None:
     serve = [str(binary), "serve", "--config", str(config), "--dev", "--connections", "0"]
     for settings_text, message in ((text, "must be at least 1"), (text.replace('"github"', '"gitlab"'), "same name")):
         config.write_text(settings_text, encoding="utf-8")
-        done = subprocess.run(serve, capture_output=True, text=True, check=False, timeout=60)
-        expect(message in done.stderr, f"the binary validates the providers: {done.stderr}")
+        result = run(*serve, check=False)
+        expect(message in result.stderr, f"the binary validates the providers: {result.stderr}")
 
 
 def check_templates(chart: Path) -> None:
@@ -147,7 +146,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Problem as problem:
-        raise SystemExit(f"error: {problem}") from None
+    run_main(main)

@@ -8,25 +8,29 @@ import json
 import os
 import shutil
 import ssl
-import subprocess
-import sys
-import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
-from nodes import Problem, say, version
+from testkit import ROOT
+from testkit.checks import Pending, Problem, expect, say, wait_until
+from testkit.clock import NOON_ZONE
+from testkit.node import current_binary, version
+from testkit.process import system
+from testkit.tool import run_main, temp_dir
 
 from packages.chart import CHART, EXAMPLES, RELEASES
 from packages.chart_operator import Operator, Slave, hosts, urls
 from packages.kubelet import ZONES, Kubelet
 from packages.kubernetes import get, start_control_plane
-from packages.load import CREATE_POOL, Api, early_zone, expect
-from packages.stack import ROOT, run, wait_for
+from packages.load import CREATE_POOL, Api
+from packages.namespaces import rerun_isolated
+from packages.stack import STEP_SECONDS
 
 IMAGE = "quartermaster:0.5.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
-PATIENT = 20
+STALL_SECONDS = 20
 """Seconds for which a rollout must not proceed. It would take its next step within eight."""
 
 
@@ -35,14 +39,14 @@ def image_of(release: str) -> str:
 
 
 def install(operator: Operator, command: str) -> Slave:
-    operator.types(
-        f"quartermaster cluster prepare --zone {early_zone()} --host {SERVICE} {hosts(0, 1, 2)}",
+    operator.shell(
+        f"quartermaster cluster prepare --zone {NOON_ZONE} --host {SERVICE} {hosts(0, 1, 2)}",
         "kubectl create secret generic quartermaster-nodes --from-file nodes",
         command,
     )
-    operator.waits_for_pods()
+    operator.wait_for_pods()
     login(operator)
-    operator.types(
+    operator.shell(
         "quartermaster license keygen --out issuer.pem && quartermaster key trust issuer.pem.pub",
         "echo 'quota = \"100GB\"' | quartermaster license sign --key issuer.pem --claims - --out acme.lic",
         "quartermaster license add acme.lic",
@@ -56,44 +60,44 @@ def install(operator: Operator, command: str) -> Slave:
 
 def login(operator: Operator, folder: str = "operator") -> None:
     addresses = ",".join(urls(3).values())
-    operator.types(
+    operator.shell(
         f"quartermaster login --addr {addresses} --ca {folder}/ca.pem --user admin --password-file operator/admin.password"
     )
 
 
 def connect(operator: Operator, folder: str = "operator") -> Api:
-    cluster = Api(urls(3), operator.types(f"cat {folder}/ca.pem"), "")
+    cluster = Api(urls(3), operator.shell(f"cat {folder}/ca.pem"), "")
     # On a busy machine, a restarted node could take longer to check a password than a request waits.
-    cluster.headers["Authorization"] = f"Bearer {operator.types('quartermaster token create --label load').strip()}"
+    cluster.headers["Authorization"] = f"Bearer {operator.shell('quartermaster token create --label load').strip()}"
     return cluster
 
 
 def holds(operator: Operator, slave: Slave, when: str, replicas: int = 3) -> None:
     """Checks that the pods are the voters of one cluster, and that each has counted every byte once."""
     cluster = slave.cluster
-    operator.waits_for_pods()
+    operator.wait_for_pods()
     cluster.urls = urls(replicas)
 
-    def missing() -> list[str]:
-        roles = [member["role"] for member in cluster.ask("cluster")["members"]]
-        return [] if len(roles) == replicas and set(roles) <= {"leader", "follower", "voter"} else roles
+    def all_vote() -> bool | Pending:
+        roles = [member["role"] for member in cluster.request("cluster")["members"]]
+        return (len(roles) == replicas and set(roles) <= {"leader", "follower", "voter"}) or Pending(roles)
 
-    wait_for(f"{replicas} voters", missing)
+    wait_until(f"{replicas} nodes vote", all_vote, STEP_SECONDS)
     slave.is_counted(when)
-    expect(len({cluster.ask("cluster", node=name)["cluster_id"] for name in cluster.urls}) == 1, "there is one cluster")
+    expect(len({cluster.request("cluster", node=name)["cluster_id"] for name in cluster.urls}) == 1, "there is one cluster")
 
 
 def retention(slave: Slave) -> int:
-    return int(slave.cluster.ask("settings")["retention_bytes"])
+    return int(slave.cluster.request("settings")["retention_bytes"])
 
 
 def take_down(operator: Operator, number: int) -> None:
     operator.kubelet.down.add(f"quartermaster-{number}")
-    operator.types(f"kubectl wait --for=condition=Ready=false pod/quartermaster-{number}")
+    operator.shell(f"kubectl wait --for=condition=Ready=false pod/quartermaster-{number}")
 
 
 def others_stay(operator: Operator, before: dict[str, str], number: int) -> None:
-    time.sleep(PATIENT)
+    time.sleep(STALL_SECONDS)
     replaced = {name for name, uid in before.items() if operator.node_uids().get(name) != uid}
     expect(replaced <= {f"quartermaster-{number}"}, f"only pod {number} is replaced: {replaced}")
 
@@ -108,7 +112,7 @@ def accepted(operator: Operator, release: str) -> None:
         spec = {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": names, "versions": versions}
         about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
         definitions.append({**about, "metadata": {"name": f"{kind.lower()}s.monitoring.coreos.com"}, "spec": spec})
-    operator.types(
+    operator.shell(
         *(f"echo '{json.dumps(definition)}' | kubectl create -f -" for definition in definitions),
         "kubectl wait --for=condition=Established crd --all",
         "kubectl create namespace idle",
@@ -126,8 +130,8 @@ def accepted(operator: Operator, release: str) -> None:
     values = ["", "-f old-chart/values.yaml", f"-f {EXAMPLES}/released-{release}.yaml"]
     cases = [(way, flags) for way in ways for flags in values]
     for number, (way, flags) in enumerate(cases):
-        operator.types(*(command.format(f"release-{number}", flags) for command in way))
-    operator.types(f"helm install everything chart -f {ROOT}/tests/chart/everything.yaml")
+        operator.shell(*(command.format(f"release-{number}", flags) for command in way))
+    operator.shell(f"helm install everything chart -f {ROOT}/tests/chart/everything.yaml")
     expect(get("prometheusrule/everything")["spec"]["groups"], "the rules are installed")
     expect(len(get("service/everything-peers")["spec"]["ipFamilies"]) == 2, "the Service has both families")
     say(f"{len(cases)} upgrades from {release} and an installation with every value were accepted")
@@ -135,46 +139,46 @@ def accepted(operator: Operator, release: str) -> None:
 
 def upgrade(operator: Operator, release: str) -> None:
     """An upgrade from a release while a pod is down, then broken settings, a bad image, and back."""
-    operator.uses(operator.kubelet.images[image_of(release)] / "usr/bin/quartermaster")
+    operator.use_binary(operator.kubelet.images[image_of(release)] / "usr/bin/quartermaster")
     slave = install(operator, f"helm install quartermaster old-chart --set image={image_of(release)}")
-    operator.uses(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
-    claims = operator.types("kubectl get pvc -o jsonpath={..uid}")
+    operator.use_binary(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
+    claims = operator.shell("kubectl get pvc -o jsonpath={..uid}")
     with operator.keeps_majority(slave, f"upgrade from {release} with pod 0 down"):
         before = operator.node_uids()
-        operator.upgrades("--wait")
+        operator.upgrade("--wait")
         expect(operator.node_uids() == before, "the old image keeps running")
         take_down(operator, 0)
-        operator.types(f"helm upgrade quartermaster chart --set image={IMAGE}")
-        operator.waits_for_log("quartermaster-rollout", "quartermaster-0 has the new revision and is not ready")
+        operator.shell(f"helm upgrade quartermaster chart --set image={IMAGE}")
+        operator.wait_for_log("quartermaster-rollout", "quartermaster-0 has the new revision and is not ready")
         others_stay(operator, before, 0)
         operator.kubelet.down.clear()
-        operator.types("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
+        operator.shell("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
-    operator.types("quartermaster cluster upgrade --finalize --yes")
+    operator.shell("quartermaster cluster upgrade --finalize --yes")
     holds(operator, slave, f"upgraded from {release}")
-    expect(operator.types("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
+    expect(operator.shell("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
     # Since 0.4, the chart fits a new cluster's retention to its claim.
     expect(retention(slave) == (64 if release == "0.3" else 8) << 30, "the retention is unchanged")
 
     with operator.keeps_majority(slave, "broken settings"):
         before = operator.node_uids()
-        operator.upgrades("--set settings.election_max_ms=1")
-        operator.waits_for_log("quartermaster-2", "invalid timers")
+        operator.upgrade("--set settings.election_max_ms=1")
+        operator.wait_for_log("quartermaster-2", "invalid timers")
         others_stay(operator, before, 2)
-    operator.types("kubectl delete pod quartermaster-0")
+    operator.shell("kubectl delete pod quartermaster-0")
     deleted_at = time.monotonic()
-    wait_for("pod 0 to return with the old settings", lambda: [] if slave.acknowledged_at > deleted_at + 5 else ["no majority"])
+    wait_until("pod 0 has returned with the old settings", lambda: slave.acknowledged_at > deleted_at + 5, STEP_SECONDS)
     with operator.keeps_majority(slave, "rollback"):
-        operator.types("helm rollback quartermaster --wait")
+        operator.shell("helm rollback quartermaster --wait")
         holds(operator, slave, "rolled back")
 
     with operator.keeps_majority(slave, "a bad image, and its correction"):
         before = operator.node_uids()
-        operator.upgrades("--set image=quartermaster:missing")
+        operator.upgrade("--set image=quartermaster:missing")
         others_stay(operator, before, 2)
-        operator.upgrades(f"--set image={IMAGE},settings.connections=2000 --wait")
+        operator.upgrade(f"--set image={IMAGE},settings.connections=2000 --wait")
         holds(operator, slave, "corrected")
-    operator.types("quartermaster journal verify")
+    operator.shell("quartermaster journal verify")
 
 
 def plain(operator: Operator, release: str) -> None:
@@ -187,15 +191,15 @@ def plain(operator: Operator, release: str) -> None:
     with operator.keeps_majority(slave, f"from {release}: broken settings with pod 1 down, and their correction"):
         before = operator.node_uids()
         take_down(operator, 1)
-        operator.types(apply("--set settings.election_max_ms=1"))
+        operator.shell(apply("--set settings.election_max_ms=1"))
         others_stay(operator, before, 1)
         operator.kubelet.down.clear()
-        operator.waits_for_log("quartermaster-1", "invalid timers")
-        operator.types(apply("--set 'settings.trusted_proxy={10.0.0.0/8,fd00::/8}'"))
+        operator.wait_for_log("quartermaster-1", "invalid timers")
+        operator.shell(apply("--set 'settings.trusted_proxy={10.0.0.0/8,fd00::/8}'"))
         holds(operator, slave, "corrected")
     with operator.keeps_majority(slave, "kubectl rollout restart"):
         before = operator.node_uids()
-        operator.types("kubectl rollout restart statefulset/quartermaster")
+        operator.shell("kubectl rollout restart statefulset/quartermaster")
         holds(operator, slave, "restarted")
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "every pod is replaced")
 
@@ -205,9 +209,9 @@ def renew(operator: Operator, folder: str = "operator") -> None:
         return [ssl.get_server_certificate((hosts(number), 8089)) for number in range(3)]
 
     old = served()
-    operator.types(f"quartermaster cluster prepare --operator-dir {folder} {hosts(0, 1, 2)}")
-    operator.updates_secret()
-    wait_for("new certificates", lambda: ["an old one is served" for one in served() if one in old])
+    operator.shell(f"quartermaster cluster prepare --operator-dir {folder} {hosts(0, 1, 2)}")
+    operator.update_secret()
+    wait_until("all nodes serve new certificates", lambda: set(served()).isdisjoint(old), STEP_SECONDS, ignore=(OSError,))
 
 
 def members(operator: Operator) -> None:
@@ -218,43 +222,43 @@ def members(operator: Operator) -> None:
     expect(len(zones) == 3, f"each pod is in its own zone: {zones}")
     for number in (0, 2):
         with operator.keeps_majority(slave, f"claim {number} lost"):
-            operator.types(f"kubectl delete pvc/data-quartermaster-{number} pod/quartermaster-{number}")
-            operator.waits_for_log(f"quartermaster-{number}", "--replace")
-            operator.types(f"quartermaster cluster prepare --replace {hosts(number)}")
-            operator.updates_secret()
+            operator.shell(f"kubectl delete pvc/data-quartermaster-{number} pod/quartermaster-{number}")
+            operator.wait_for_log(f"quartermaster-{number}", "--replace")
+            operator.shell(f"quartermaster cluster prepare --replace {hosts(number)}")
+            operator.update_secret()
             holds(operator, slave, f"node {number} replaced")
-    operator.types(f"quartermaster cluster prepare --host {SERVICE} {hosts(3, 4)}")
-    operator.updates_secret()
-    operator.upgrades("--set replicas=5")
+    operator.shell(f"quartermaster cluster prepare --host {SERVICE} {hosts(3, 4)}")
+    operator.update_secret()
+    operator.upgrade("--set replicas=5")
     holds(operator, slave, "five nodes", 5)
     slave.cluster.urls = urls(3)
     with operator.keeps_majority(slave, "a rollout while two voters have no pod"):
         before = operator.node_uids()
-        operator.upgrades("--set replicas=3,settings.connections=2000")
-        operator.waits_for_log("quartermaster-rollout", "the cluster has 5 voters and 3 pods")
+        operator.upgrade("--set replicas=3,settings.connections=2000")
+        operator.wait_for_log("quartermaster-rollout", "the cluster has 5 voters and 3 pods")
         expect(operator.node_uids().items() <= before.items(), "no pod is replaced")
-        operator.types(
+        operator.shell(
             *(f"quartermaster cluster remove quartermaster-{number} --yes" for number in (4, 3)),
             "kubectl delete pvc data-quartermaster-3 data-quartermaster-4",
         )
         holds(operator, slave, "three nodes again")
     with operator.keeps_majority(slave, "a new address and larger claims"):
-        operator.types(
+        operator.shell(
             f"quartermaster cluster update quartermaster-1 --peer {hosts(1)}.cluster.local:8090",
             "kubectl patch pvc data-quartermaster-{0,1,2}"
             """ -p '{"spec": {"resources": {"requests": {"storage": "75Gi"}}}}'""",
             "kubectl delete statefulset quartermaster --cascade=orphan",
         )
-        operator.upgrades("--set storage.size=75Gi --wait")
-        operator.types("quartermaster settings set --retention-bytes 64GB")
+        operator.upgrade("--set storage.size=75Gi --wait")
+        operator.shell("quartermaster settings set --retention-bytes 64GB")
         holds(operator, slave, "claims grown")
     addresses = [
-        f"{one['id']}={one['name']}.quartermaster-peers.licenses.svc:8090" for one in slave.cluster.ask("cluster")["members"]
+        f"{one['id']}={one['name']}.quartermaster-peers.licenses.svc:8090" for one in slave.cluster.request("cluster")["members"]
     ]
-    operator.upgrades(f"--set replicas=0 --set 'settings.peer_address={{{','.join(addresses)}}}'")
-    operator.waits_for_pods()
+    operator.upgrade(f"--set replicas=0 --set 'settings.peer_address={{{','.join(addresses)}}}'")
+    operator.wait_for_pods()
     operator.kubelet.is_ipv6_only = True
-    operator.upgrades("--set replicas=3")
+    operator.upgrade("--set replicas=3")
     holds(operator, slave, "stopped, and started with only IPv6 addresses")
     expect(retention(slave) == 64 << 30, "the retention stays as it was set")
 
@@ -264,19 +268,20 @@ def access(operator: Operator) -> None:
     slave = install(operator, f"helm install quartermaster chart --set image={IMAGE}")
     with operator.keeps_majority(slave, "new certificates and a new password"):
         renew(operator)
-        operator.types("openssl rand -hex 16 > operator/admin.password", OPERATOR_SECRET)
+        operator.shell("openssl rand -hex 16 > operator/admin.password", OPERATOR_SECRET)
         old = ssl.get_server_certificate((hosts(1), 8089))
-        operator.runs_job("cert", "--set job.pod=1")
-        wait_for("a new certificate", lambda: ["none"] if ssl.get_server_certificate((hosts(1), 8089)) == old else [])
-        operator.runs_job("reset-admin")
+        operator.run_job("cert", "--set job.pod=1")
+        served = partial(ssl.get_server_certificate, (hosts(1), 8089))
+        wait_until("the node serves a new certificate", lambda: served() != old, STEP_SECONDS, ignore=(OSError,))
+        operator.run_job("reset-admin")
     with slave.sending:
-        operator.types("kubectl delete secret quartermaster-operator", "kubectl delete pod quartermaster-0")
-        operator.waits_for_log("quartermaster-0", "an administrator was reset")
+        operator.shell("kubectl delete secret quartermaster-operator", "kubectl delete pod quartermaster-0")
+        operator.wait_for_log("quartermaster-0", "an administrator was reset")
         login(operator)
         slave.cluster = connect(operator)
     holds(operator, slave, "administrator reset")
     with operator.keeps_majority(slave, "a new CA"):
-        operator.types(
+        operator.shell(
             "quartermaster cluster cert --operator-dir operator --new-ca operator-2",
             "cat operator-2/ca.pem >> operator/ca.pem",
         )
@@ -284,32 +289,32 @@ def access(operator: Operator) -> None:
         slave.cluster = connect(operator, "operator-2")
         renew(operator)
         renew(operator, "operator-2")
-        operator.types("quartermaster cluster cert --operator-dir operator-2 --forget-old-ca")
+        operator.shell("quartermaster cluster cert --operator-dir operator-2 --forget-old-ca")
         renew(operator, "operator-2")
         slave.cluster = connect(operator, "operator-2")
-        operator.types("kubectl rollout restart statefulset/quartermaster")
+        operator.shell("kubectl rollout restart statefulset/quartermaster")
         holds(operator, slave, "only the new CA is trusted")
-    operator.types("quartermaster status", "quartermaster cluster time")
+    operator.shell("quartermaster status", "quartermaster cluster time")
 
 
 def rejoin(operator: Operator, slave: Slave, survivor: int, at_least: int) -> None:
     """The steps that follow a restore or rescue."""
-    operator.types("kubectl delete secret quartermaster-operator")
-    operator.upgrades("--set replicas=3")
+    operator.shell("kubectl delete secret quartermaster-operator")
+    operator.upgrade("--set replicas=3")
     operator.pod(f"quartermaster-{survivor}")
-    operator.types(
+    operator.shell(
         f"kubectl wait --for=condition=Ready pod/quartermaster-{survivor} --timeout 2m",
         f"quartermaster cluster prepare --host {SERVICE} {hosts(0, 1, 2)}",
     )
-    operator.updates_secret()
-    operator.waits_for_pods()
+    operator.update_secret()
+    operator.wait_for_pods()
     slave.resend(at_least)
 
 
 def stop(operator: Operator, lost: str) -> None:
-    operator.upgrades("--set replicas=0")
-    operator.types("kubectl wait --for=delete pod/quartermaster-{0,1,2} --timeout 2m")
-    operator.types(f"kubectl delete pvc {lost}", OPERATOR_SECRET)
+    operator.upgrade("--set replicas=0")
+    operator.shell("kubectl wait --for=delete pod/quartermaster-{0,1,2} --timeout 2m")
+    operator.shell(f"kubectl delete pvc {lost}", OPERATOR_SECRET)
     operator.kubelet.down.clear()
 
 
@@ -317,47 +322,47 @@ def disasters(operator: Operator) -> None:
     """Backups, restores after all claims were lost, and a rescue after two were lost."""
     claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
     share = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim}
-    operator.types(f"echo '{json.dumps(share)}' | kubectl create -f -")
+    operator.shell(f"echo '{json.dumps(share)}' | kubectl create -f -")
     slave = install(operator, f"helm install quartermaster chart --set image={IMAGE} -f {ROOT}/tests/chart/backups.yaml")
-    operator.types(
+    operator.shell(
         "quartermaster settings set --backup-every 1m",
         "quartermaster token create --restricted --label jobs --out token",
         "kubectl create secret generic quartermaster-client --from-file operator/ca.pem --from-file token",
     )
-    operator.runs_job("client", "--set 'job.args={journal,verify}'")
+    operator.run_job("client", "--set 'job.args={journal,verify}'")
     saved = slave.reports
-    operator.runs_job("client", "--set 'job.args={backup,save,/backups/manual.backup}'")
+    operator.run_job("client", "--set 'job.args={backup,save,/backups/manual.backup}'")
     folder = operator.kubelet.folder / "volumes" / get("pvc/backups")["metadata"]["uid"]
-    wait_for("a scheduled backup", lambda: [] if len(list(folder.glob("*.backup"))) > 1 else ["there is none"])
+    wait_until("a scheduled backup exists", lambda: len(list(folder.glob("*.backup"))) > 1, STEP_SECONDS)
 
     for source in ("the backup volume", "standard input"):
         if source == "standard input":
             saved = slave.reports
-            operator.types("quartermaster backup save eu-1.backup")
+            operator.shell("quartermaster backup save eu-1.backup")
             time.sleep(3)
         operator.kubelet.down.update(urls(3))
         stop(operator, "data-quartermaster-{0,1,2}")
         with slave.sending:
             if source == "standard input":
-                operator.runs_job("restore", stdin="eu-1.backup")
+                operator.run_job("restore", stdin="eu-1.backup")
             else:
-                operator.runs_job("restore", "--set job.file=/backups/manual.backup")
+                operator.run_job("restore", "--set job.file=/backups/manual.backup")
             rejoin(operator, slave, 0, saved)
         holds(operator, slave, f"restored from {source}")
 
     saved = slave.reports - 1
     time.sleep(3)
     operator.kubelet.down.update(("quartermaster-0", "quartermaster-2"))
-    operator.types("kubectl wait --for=condition=Ready=false pod/quartermaster-1")
-    operator.runs_job("client", "--set job.pod=1 --set 'job.args={backup,save,--stale,/backups/stale.backup}'")
+    operator.shell("kubectl wait --for=condition=Ready=false pod/quartermaster-1")
+    operator.run_job("client", "--set job.pod=1 --set 'job.args={backup,save,--stale,/backups/stale.backup}'")
     stop(operator, "data-quartermaster-{0,2}")
     with slave.sending:
-        operator.runs_job("verify", "--set job.pod=1")
-        expect("has records up to" in operator.runs_job("rescue", "--set job.pod=1", succeeds=False), "the records are shown")
-        operator.runs_job("rescue", "--set job.pod=1 --set 'job.args={--yes}'")
+        operator.run_job("verify", "--set job.pod=1")
+        expect("has records up to" in operator.run_job("rescue", "--set job.pod=1", succeeds=False), "the records are shown")
+        operator.run_job("rescue", "--set job.pod=1 --set 'job.args={--yes}'")
         rejoin(operator, slave, 1, saved)
     holds(operator, slave, "rescued")
-    operator.types("quartermaster journal verify")
+    operator.shell("quartermaster journal verify")
 
 
 UPGRADES = {scenario.__name__: scenario for scenario in (accepted, upgrade, plain)}
@@ -369,15 +374,14 @@ SCENARIOS = {**UPGRADES, **PROCEDURES}
 def play(scenario: str, folder: Path, release: str, released: Path | None) -> None:
     # The pods do not run as root.
     os.umask(0o022)
-    binary = Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+    binary = current_binary()
     kubelet = Kubelet(start_control_plane(folder), folder)
     kubelet.add_image(IMAGE, binary)
     kubelet.add_image(image_of(release), released or binary)
     operator = Operator(folder / "home", kubelet, binary)
     # A copy, as users keep one in their own repository.
     shutil.copytree(CHART, operator.home / "chart", symlinks=True)
-    run("git", "archive", "--output", folder / "old.tar", RELEASES[release], "packaging/chart", "prometheus")
-    operator.types(
+    operator.shell(
         "tar -xf ../old.tar -C .. && cp -rL ../packaging/chart old-chart",
         "kubectl create namespace licenses",
         "kubectl label namespace licenses pod-security.kubernetes.io/enforce=restricted",
@@ -396,12 +400,11 @@ def play(scenario: str, folder: Path, release: str, released: Path | None) -> No
 
 def play_isolated(scenario: str, release: str, binaries: list[Path]) -> None:
     """Runs a scenario in new namespaces, so that everything that it starts ends with it."""
-    with tempfile.TemporaryDirectory(prefix="qm-chart-") as folder:
-        command = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
-        command += [sys.executable, "-B", "-m", "packages.chart_campaign", "--inside", folder, "--only", scenario]
-        command += ["--chart", release, *(f"--old={binary}" for binary in binaries)]
-        if subprocess.run(command, check=False).returncode:
-            raise Problem(f"the scenario {scenario} has failed")
+    with temp_dir() as folder:
+        system("git", "archive", "--output", folder / "old.tar", RELEASES[release], "packaging/chart", "prometheus")
+        arguments = ["--inside", folder, "--only", scenario, "--chart", release, *(f"--old={binary}" for binary in binaries)]
+        code = rerun_isolated(*arguments, env={"QUARTERMASTER_BIN": current_binary()})
+    expect(code == 0, f"the scenario {scenario} passes")
 
 
 def main() -> None:
@@ -424,8 +427,6 @@ def main() -> None:
     if options.inside:
         play(options.only[0], options.inside, releases[0], binaries.get(releases[0]))
         return
-    if os.geteuid() != 0:
-        raise Problem("the campaign needs root")
 
     for release in releases:
         if release not in binaries:
@@ -437,7 +438,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Problem as problem:
-        raise SystemExit(f"error: {problem}") from None
+    run_main(main)

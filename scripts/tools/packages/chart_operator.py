@@ -8,12 +8,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from nodes import Problem, say
+from testkit.checks import Pending, Problem, expect, say, wait_until
+from testkit.process import system
 
 from packages.kubelet import Kubelet, Pod
 from packages.kubernetes import get
-from packages.load import SLAVE, Api, expect
-from packages.stack import run, wait_for
+from packages.load import SLAVE, Api
+from packages.stack import STEP_SECONDS
 
 MAX_PAUSE = 10
 """Seconds without an acknowledged report that count as an outage. A failover takes less than one on an idle machine."""
@@ -41,13 +42,13 @@ class Slave(threading.Thread):
     def reports(self) -> int:
         return len(self.sizes) - 1
 
-    def send(self, index: int, patience: float = 60) -> str:
+    def send(self, index: int, seconds: float = 60) -> str:
         report = {"slave": SLAVE, "sequence": index + 1, "rows": [{"bytes": self.sizes[index]}]}
-        return str(self.cluster.ask("usage", report, patience=patience)["results"][0]["status"])
+        return str(self.cluster.request("usage", report, seconds=seconds)["results"][0]["status"])
 
-    def send_next(self, patience: float = 60) -> None:
+    def send_next(self, seconds: float = 60) -> None:
         # The total reveals a report that was refused.
-        self.send(self.reports, patience)
+        self.send(self.reports, seconds)
         self.sizes.append(random.randint(1, 10_000))
         self.longest_pause = max(self.longest_pause, time.monotonic() - self.acknowledged_at)
         self.acknowledged_at = time.monotonic()
@@ -56,10 +57,10 @@ class Slave(threading.Thread):
         while True:
             time.sleep(0.05)
             with self.sending, contextlib.suppress(Problem):
-                self.send_next(patience=0)
+                self.send_next(seconds=0)
 
     def used(self, node: str | None = None) -> int:
-        return int(self.cluster.ask("pools/campaign", node=node)["used_bytes"])
+        return int(self.cluster.request("pools/campaign", node=node)["used_bytes"])
 
     def is_counted(self, when: str) -> None:
         with self.sending:
@@ -85,13 +86,13 @@ class Operator:
     def __init__(self, home: Path, kubelet: Kubelet, binary: Path) -> None:
         self.home, self.kubelet = home, kubelet
         (home / "bin").mkdir(parents=True)
-        self.uses(binary)
+        self.use_binary(binary)
 
-    def uses(self, binary: Path) -> None:
+    def use_binary(self, binary: Path) -> None:
         (self.home / "bin/quartermaster").unlink(missing_ok=True)
         (self.home / "bin/quartermaster").symlink_to(binary)
 
-    def types(self, *commands: str) -> str:
+    def shell(self, *commands: str) -> str:
         """Returns the output of the last command."""
         shell = [
             "env",
@@ -104,53 +105,52 @@ class Operator:
             "pipefail",
             "-c",
         ]
-        return [run(*shell, f"PATH=$PWD/bin:$PATH; {command}").decode() for command in commands][-1]
+        return [system(*shell, f"PATH=$PWD/bin:$PATH; {command}") for command in commands][-1]
 
-    def updates_secret(self) -> None:
-        self.types(
+    def update_secret(self) -> None:
+        self.shell(
             "kubectl create secret generic quartermaster-nodes --from-file nodes --dry-run=client -o yaml | kubectl replace -f -"
         )
 
-    def upgrades(self, flags: str) -> None:
-        self.types(f"helm upgrade quartermaster chart --reuse-values {flags}")
+    def upgrade(self, flags: str) -> None:
+        self.shell(f"helm upgrade quartermaster chart --reuse-values {flags}")
 
     def pod(self, prefix: str) -> Pod:
-        wait_for(f"the pod {prefix}", lambda: [] if self.kubelet.pod(prefix) else ["it is missing"])
-        return self.kubelet.pod(prefix) or self.pod(prefix)
+        return wait_until(f"the pod {prefix} exists", lambda: self.kubelet.pod(prefix), STEP_SECONDS)
 
-    def waits_for_log(self, prefix: str, text: str) -> None:
-        def missing() -> list[str]:
+    def wait_for_log(self, prefix: str, text: str) -> None:
+        def condition() -> bool | Pending:
             log = self.pod(prefix).log()
-            return [] if text in log else [log[-500:]]
+            return text in log or Pending(log[-500:])
 
-        wait_for(f"{prefix} to log {text!r}", missing)
+        wait_until(f"{prefix} logs {text!r}", condition, STEP_SECONDS)
 
-    def waits_for_pods(self) -> None:
-        def missing() -> list[str]:
+    def wait_for_pods(self) -> None:
+        def condition() -> bool | Pending:
             found = get("statefulset/quartermaster")
             status, replicas = found["status"], found["spec"]["replicas"]
             counts = {status.get(key, 0) for key in ("replicas", "updatedReplicas", "availableReplicas")}
             is_done = counts == {replicas} and status["observedGeneration"] == found["metadata"]["generation"]
-            return [] if is_done else [json.dumps(status)]
+            return is_done or Pending(json.dumps(status))
 
-        wait_for("all pods to be up to date and ready", missing)
+        wait_until("all pods are up to date and ready", condition, STEP_SECONDS, interval=2)
         expect(not self.kubelet.faults, f"no pod has failed: {self.kubelet.faults[:3]}")
 
-    def runs_job(self, name: str, flags: str = "", stdin: str = "", succeeds: bool = True) -> str:
+    def run_job(self, name: str, flags: str = "", stdin: str = "", succeeds: bool = True) -> str:
         """Returns the Job's log. `stdin` names a file to pass in, as `kubectl attach` would."""
-        self.types(
+        self.shell(
             "helm get values quartermaster -o yaml | helm template quartermaster chart -f - --show-only templates/job.yaml"
             f" --set job.run={name} {flags} | kubectl apply -f -"
         )
         pod = self.pod(f"quartermaster-{name}-")
         if stdin:
-            self.types(f"kubectl wait --for=jsonpath={{.status.ready}}=1 job/quartermaster-{name} --timeout 2m")
+            self.shell(f"kubectl wait --for=jsonpath={{.status.ready}}=1 job/quartermaster-{name} --timeout 2m")
             if pod.process and pod.process.stdin:
                 with pod.process.stdin as pipe:
                     pipe.write((self.home / stdin).read_bytes())
-        wait_for(f"the Job {name}", lambda: [pod.log()] if pod.exit_code is None else [])
+        wait_until(f"the Job {name} has ended", lambda: pod.exit_code is not None or Pending(pod.log()), STEP_SECONDS)
         expect((pod.exit_code == 0) == succeeds, f"the Job {name} {'succeeds' if succeeds else 'fails'}: {pod.log()}")
-        self.types(
+        self.shell(
             f"kubectl wait --for=condition={'Complete' if succeeds else 'Failed'} job/quartermaster-{name}",
             f"kubectl delete job/quartermaster-{name} --cascade=foreground",
         )

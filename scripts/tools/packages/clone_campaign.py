@@ -9,11 +9,13 @@ import re
 import time
 from pathlib import Path
 
-from nodes import Problem, say
+from testkit import ROOT
+from testkit.checks import Pending, expect, say, wait_until
+from testkit.process import system
+from testkit.tool import run_main
 
 from packages import engine, stack
-from packages.load import expect
-from packages.stack import ROOT, compose, run, wait_for
+from packages.stack import STEP_SECONDS, compose
 from packages.stack_campaign import published
 
 
@@ -22,27 +24,27 @@ def rebuild(clone: Path) -> None:
     with (clone / "src/main.rs").open("a", encoding="utf-8") as source:
         source.write("// changed\n")
     began = time.monotonic()
-    told = run("sh", "-c", f"docker build --build-arg QM_PROFILE={os.environ.get('QM_PROFILE', 'optimized')} '{clone}' 2>&1")
-    expect(b"compiling RocksDB" not in told and b"Compiling tokio " not in told, "the second build uses the cache")
+    output = system("sh", "-c", f"docker build --build-arg QM_PROFILE={os.environ.get('QM_PROFILE', 'optimized')} '{clone}' 2>&1")
+    expect("compiling RocksDB" not in output and "Compiling tokio " not in output, "the second build uses the cache")
     say(f"after a change, `docker build .` took {time.monotonic() - began:.0f} s")
 
 
 def wait_for_log(container: str, words: str) -> None:
-    def missing() -> list[str]:
-        log = run("sh", "-c", f"docker logs {container} 2>&1").decode()
-        return [] if words in log else [log]
+    def is_logged() -> bool | Pending:
+        log = system("sh", "-c", f"docker logs {container} 2>&1")
+        return words in log or Pending(log)
 
-    wait_for(words, missing)
+    wait_until(f"the log contains {words!r}", is_logged, STEP_SECONDS)
 
 
 def single_node() -> None:
     """The manual's one line, also under a user that the image does not know."""
     for user in ([], ["--user", "1000:0"]):
-        name = run(
+        name = system(
             "docker", "run", "--detach", *user, "--publish", "127.0.0.1:8089:8089", "quartermaster:local", "serve", "--dev"
         )
-        wait_for_log(name.decode().strip(), "password")
-        run("docker", "rm", "--force", "--volumes", name.decode().strip())
+        wait_for_log(name.strip(), "password")
+        system("docker", "rm", "--force", "--volumes", name.strip())
     say("`docker run … serve --dev` gives a single node")
 
 
@@ -50,30 +52,31 @@ def campaign(folder: Path) -> None:
     engine.toolchain_stand_in(folder)
     clone = folder / "clone"
     # Git converts line endings by default on Windows.
-    run("sh", "-c", 'umask 077; git clone --quiet --config core.autocrlf=true "$0" "$1"', ROOT, clone)
+    system("sh", "-c", 'umask 077; git clone --quiet --config core.autocrlf=true "$0" "$1"', ROOT, clone)
     os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
     # Without BuildKit, images that are built at the same time share no layer.
     os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
     began = time.monotonic()
-    compose("up", "--detach", shown=True)
+    compose("up", "--detach", show=True)
     say(f"`docker compose up` took {time.monotonic() - began:.0f} s")
     stack.wait_until_serving()
-    wait_for("the password", lambda: [] if b"sign in as" in compose("logs", "demo") else ["the log has none"])
-    [password] = re.findall(r"with the password (\w+)", compose("logs", "--no-color", "demo").decode())[:1]
-    expect(published().ask("login", {"username": "admin", "password": password})["token"], "the log's password signs in")
+    wait_until("the log shows the password", lambda: "sign in as" in compose("logs", "demo"), STEP_SECONDS)
+    [password] = re.findall(r"with the password (\w+)", compose("logs", "--no-color", "demo"))[:1]
+    expect(published().request("login", {"username": "admin", "password": password})["token"], "the log's password signs in")
     compose("down", "--volumes")
     for kind in (["container", "ls", "--all"], ["volume", "ls"]):
-        expect(not run("docker", *kind, "--quiet"), f"`down -v` leaves no {kind[0]}")
+        expect(not system("docker", *kind, "--quiet"), f"`down -v` leaves no {kind[0]}")
     say("the stack serves, its log says how to sign in, and `down -v` leaves nothing")
     single_node()
     rebuild(clone)
 
 
-if __name__ == "__main__":
+def main() -> None:
     argparse.ArgumentParser(prog="scripts/soak clone", description=__doc__).parse_args()
-    try:
-        own_folder = engine.isolate(engine.fetch_toolchain)
-        with engine.running(own_folder):
-            campaign(own_folder)
-    except Problem as problem:
-        raise SystemExit(f"error: {problem}") from None
+    folder = engine.isolate(engine.fetch_toolchain)
+    with engine.running(folder):
+        campaign(folder)
+
+
+if __name__ == "__main__":
+    run_main(main)

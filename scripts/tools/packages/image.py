@@ -7,13 +7,15 @@ import io
 import json
 import re
 import shutil
-import subprocess
 import sys
 import tarfile
 import tempfile
 from pathlib import Path, PurePosixPath
 
-ROOT = Path(__file__).resolve().parents[3]
+from testkit import ROOT
+from testkit.process import run, system
+from testkit.tool import run_main
+
 USER = 65532
 PUBLIC_CAS = ("usr/share/ca-certificates/mozilla/*.crt", "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem")
 """On Debian, without the CAs that were added to this machine; and on Fedora."""
@@ -24,7 +26,7 @@ Files = dict[str, tuple[bytes, int]]
 
 def program(path: Path) -> Files:
     """A program in /usr/bin, and the libraries that it loads."""
-    listed = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
+    listed = run("ldd", path, check=False).stdout
     files = {library: (Path("/", library).read_bytes(), 0o755) for library in re.findall(r"\s/(\S+) \(0x", listed)}
     return {**files, f"usr/bin/{path.name}": (path.read_bytes(), 0o755)}
 
@@ -40,9 +42,9 @@ def package_list(*packages: str) -> Files:
         return {}
     files = {"etc/os-release": (Path("/etc/os-release").read_bytes(), 0o644)}
     for package in packages:
-        status = subprocess.run(["dpkg-query", "--status", package], capture_output=True, check=False)
+        status = run("dpkg-query", "--status", package, check=False)
         if status.returncode == 0:
-            files[f"var/lib/dpkg/status.d/{package}"] = (status.stdout, 0o644)
+            files[f"var/lib/dpkg/status.d/{package}"] = (status.stdout.encode(), 0o644)
     return files
 
 
@@ -88,9 +90,9 @@ def demo_files() -> Files:
 def make(tarball: Path, out: Path) -> dict[str, str]:
     """Writes node.tar and demo.tar, from the tarball of scripts/package. Returns the build arguments for their labels."""
     with tempfile.TemporaryDirectory() as package:
-        subprocess.run(["tar", "-xzf", tarball, "-C", package, "--strip-components=1"], check=True)
+        run("tar", "-xzf", tarball, "-C", package, "--strip-components=1")
         node = node_files(Path(package))
-        about = json.loads(subprocess.check_output([Path(package, "bin/quartermaster"), "version", "-o", "json"]))
+        about = json.loads(run(Path(package, "bin/quartermaster"), "version", "-o", "json").stdout)
     out.mkdir(parents=True, exist_ok=True)
     write_archive(out / "node.tar", node, writable=("data", "setup", "backups", "tmp"))
     write_archive(out / "demo.tar", {path: file for path, file in demo_files().items() if path not in node})
@@ -100,13 +102,16 @@ def make(tarball: Path, out: Path) -> dict[str, str]:
 def build(out: Path, *flags: str) -> dict[str, str]:
     """Makes the package first."""
     with tempfile.TemporaryDirectory() as folder:
-        if subprocess.run(["env", "QM_FORMATS=tarball", ROOT / "scripts/package", *flags, folder], check=False).returncode:
-            raise SystemExit("error: the package could not be made")
+        system("env", "QM_FORMATS=tarball", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True)
         return make(next(Path(folder).glob("*.tar.gz")), out)
 
 
-if __name__ == "__main__":
+def main() -> None:
     build(Path(sys.argv[1]))
     for layer in (Path(sys.argv[1], name) for name in ("node", "demo")):
         layer.mkdir()
-        subprocess.run(["tar", "--numeric-owner", "-xf", layer.with_suffix(".tar"), "-C", layer], check=True)
+        run("tar", "--numeric-owner", "-xf", layer.with_suffix(".tar"), "-C", layer)
+
+
+if __name__ == "__main__":
+    run_main(main)

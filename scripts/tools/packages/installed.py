@@ -7,19 +7,18 @@ import argparse
 import contextlib
 import filecmp
 import json
-import os
-import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from nodes import Problem, say
+from testkit import ROOT
+from testkit.checks import Problem, expect, say
+from testkit.clock import NOON_ZONE
+from testkit.process import system
+from testkit.tool import run_main, temp_dir
 
 from packages.debian import bare_debian
-from packages.load import early_zone, expect
 from packages.machine import NAMES, Machine, connect
-from packages.stack import ROOT, run, wait_for
+from packages.namespaces import rerun_isolated
 
 RELEASE = "35f2d7e"
 DATA = "/var/lib/quartermaster"
@@ -36,7 +35,7 @@ def machines(work: Path, job: str) -> Iterator[list[Machine]]:
         yield booted
     except Problem:
         for machine in booted:
-            say(machine.types("journalctl --quiet --lines 8 --unit 'quartermaster*'"))
+            say(machine.shell("journalctl --quiet --lines 8 --unit 'quartermaster*'"))
         raise
     finally:
         for machine in booted:
@@ -44,19 +43,15 @@ def machines(work: Path, job: str) -> Iterator[list[Machine]]:
 
 
 def install(machine: Machine, package: Path) -> None:
-    name = machine.gets(package)
+    name = machine.upload(package)
     if package.suffix == ".deb":
-        machine.types(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ./{name}")
+        machine.shell(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ./{name}")
     else:
-        machine.types(f"tar -xzf {name}", f"{name.removesuffix('.tar.gz')}/install")
-
-
-def until(machine: Machine, command: str) -> None:
-    wait_for(command, lambda: [] if "held" in (said := machine.types(f"{command} && echo held || true")) else [said])
+        machine.shell(f"tar -xzf {name}", f"{name.removesuffix('.tar.gz')}/install")
 
 
 def main_job(admin: Machine, client: str = "quartermaster") -> None:
-    admin.types(
+    admin.shell(
         "echo 'quota = \"100GB\"' >acme.toml",
         "quartermaster license keygen --out issuer.pem",
         "quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic",
@@ -64,28 +59,28 @@ def main_job(admin: Machine, client: str = "quartermaster") -> None:
         f"{client} license add acme.lic",
         f"{client} usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
     )
-    until(admin, f"{client} status >status && tr -d ' ' <status | grep 120MB")
+    admin.retry(f"{client} status >status && tr -d ' ' <status | grep 120MB")
 
 
 def unit_behaves(node: Machine, admin: Machine) -> None:
-    node.types(f"cp {CONFIG} good.toml; echo 'lisen = 1' >>{CONFIG}", "if systemctl restart quartermaster; then false; fi")
-    until(node, "journalctl --priority warning --unit quartermaster | grep lisen")
-    admin.types("echo 'quota = \"5GB\"' | quartermaster license sign --key issuer.pem --claims - --out more.lic")
-    node.gets(admin.root / "root/more.lic")
-    node.types(
+    node.shell(f"cp {CONFIG} good.toml; echo 'lisen = 1' >>{CONFIG}", "if systemctl restart quartermaster; then false; fi")
+    node.retry("journalctl --priority warning --unit quartermaster | grep lisen")
+    admin.shell("echo 'quota = \"5GB\"' | quartermaster license sign --key issuer.pem --claims - --out more.lic")
+    node.upload(admin.root / "root/more.lic")
+    node.shell(
         "install -D -m 644 more.lic /srv/licenses/more.lic",
         f"sed s/0:8089/0:443/ good.toml >{CONFIG}; echo 'license_folder = \"/srv/licenses\"' >>{CONFIG}",
         "systemctl restart quartermaster",
         "systemctl reload quartermaster",
     )
     curl = 'curl -sS --fail-with-body --cacert operator/ca.pem -u "admin:$(cat operator/admin.password)"'
-    until(admin, f"{curl} https://{node.name}.example/services/licenser/licenses -d name=more.lic")
-    node.types(f"cp good.toml {CONFIG}", "systemctl restart quartermaster")
+    admin.retry(f"{curl} https://{node.name}.example/services/licenser/licenses -d name=more.lic")
+    node.shell(f"cp good.toml {CONFIG}", "systemctl restart quartermaster")
     say("a wrong setting fails `systemctl restart` and is in the journal; port 443, reload and license_folder work")
 
 
 def agent_reports(admin: Machine) -> None:
-    admin.types(
+    admin.shell(
         "install -m 644 operator/ca.pem /etc/quartermaster/ca.pem",
         "quartermaster token create --ttl 1d --out agent.token",
         "install -m 640 -g quartermaster-agent agent.token /etc/quartermaster/agent.token",
@@ -94,14 +89,14 @@ def agent_reports(admin: Machine) -> None:
         "systemctl enable --now quartermaster-agent",
         "sleep 3; yes line | head -c 5242880 >/var/log/nginx/access.log; sleep 3",
     )
-    until(admin, "quartermaster status | tr -d ' ' | grep 125MB")
+    admin.retry("quartermaster status | tr -d ' ' | grep 125MB")
     say("the agent's service reports what a log has grown")
 
 
 def outlives_the_package(node: Machine) -> None:
-    node.types("dpkg --remove quartermaster", f"test -e {CONFIG} -a -e {DATA}/node.toml -a ! -e /usr/bin/quartermaster")
-    node.types("if systemctl is-active quartermaster; then false; fi")
-    told = node.types("dpkg --purge quartermaster", f"test ! -e {CONFIG} -a -e {DATA}/node.toml")
+    node.shell("dpkg --remove quartermaster", f"test -e {CONFIG} -a -e {DATA}/node.toml -a ! -e /usr/bin/quartermaster")
+    node.shell("if systemctl is-active quartermaster; then false; fi")
+    told = node.shell("dpkg --purge quartermaster", f"test ! -e {CONFIG} -a -e {DATA}/node.toml")
     expect(f"rm -r {DATA}" in told, f"a purge says how to destroy the data: {told}")
     say("removal and purge keep the data")
 
@@ -110,20 +105,20 @@ def new_cluster(work: Path, deb: Path, tarball: Path) -> None:
     with machines(work, "new") as (*nodes, admin):
         for machine, package in zip([*nodes, admin], (deb, deb, tarball, deb), strict=True):
             install(machine, package)
-        admin.types(f"quartermaster cluster prepare --name eu-1 --zone {early_zone()} n1.example n2.example n3.example")
+        admin.shell(f"quartermaster cluster prepare --name eu-1 --zone {NOON_ZONE} n1.example n2.example n3.example")
         for node in nodes:
-            file = node.gets(admin.root / f"root/nodes/{node.name}.node")
-            node.types(f"install -m 640 -g quartermaster {file} /etc/quartermaster/prepared.node")
-            node.types("systemctl enable --now quartermaster")
-        until(admin, LOGIN)
-        until(admin, "quartermaster status")
+            file = node.upload(admin.root / f"root/nodes/{node.name}.node")
+            node.shell(f"install -m 640 -g quartermaster {file} /etc/quartermaster/prepared.node")
+            node.shell("systemctl enable --now quartermaster")
+        admin.retry(LOGIN)
+        admin.retry("quartermaster status")
         main_job(admin)
         say("three nodes from prepared files, one of them from the tarball; a license and a report")
         unit_behaves(nodes[0], admin)
         started = "systemctl show --property InvocationID quartermaster"
-        before = nodes[2].types(f"echo '# mine' >>{CONFIG}", started)
+        before = nodes[2].shell(f"echo '# mine' >>{CONFIG}", started)
         install(nodes[2], tarball)
-        expect(nodes[2].types(f"grep -q mine {CONFIG}", started) != before, "the tarball's installer restarts the node")
+        expect(nodes[2].shell(f"grep -q mine {CONFIG}", started) != before, "the tarball's installer restarts the node")
         say("the tarball's installer can be repeated, and keeps the settings")
         agent_reports(admin)
         outlives_the_package(nodes[1])
@@ -139,63 +134,59 @@ def upgraded_cluster(work: Path, old: Path, deb: Path) -> None:
             install(node, old)
             own = f"--data-dir {DATA} --node-name n{number} --peer n{number}.example:8090 --api https://n{number}.example:8089"
             if number == 1:
-                first = f"--operator-dir operator --name eu-1 --zone {early_zone()} --admin-password-file password"
-                node.types("head -c 24 /dev/urandom | base64 >password", f"quartermaster cluster init {own} {first}")
-                node.types("mv password operator/admin.password")
-                run("mv", node.root / "root/operator", admin.root / "root")
+                first = f"--operator-dir operator --name eu-1 --zone {NOON_ZONE} --admin-password-file password"
+                node.shell("head -c 24 /dev/urandom | base64 >password", f"quartermaster cluster init {own} {first}")
+                node.shell("mv password operator/admin.password")
+                system("mv", node.root / "root/operator", admin.root / "root")
             else:
-                admin.types(f"{client} cluster ticket --operator-dir operator --out {number}.ticket --host n{number}.example")
-                node.types(f"quartermaster cluster join {own} --ticket {node.gets(admin.root / f'root/{number}.ticket')}")
-            node.types(f"chown -R quartermaster: {DATA}; echo '# mine' >>{CONFIG}", "systemctl enable --now quartermaster")
-            until(admin, f"{client} cluster " + ("status" if number == 1 else f"promote {number}"))
+                admin.shell(f"{client} cluster ticket --operator-dir operator --out {number}.ticket --host n{number}.example")
+                node.shell(f"quartermaster cluster join {own} --ticket {node.upload(admin.root / f'root/{number}.ticket')}")
+            node.shell(f"chown -R quartermaster: {DATA}; echo '# mine' >>{CONFIG}", "systemctl enable --now quartermaster")
+            admin.retry(f"{client} cluster " + ("status" if number == 1 else f"promote {number}"))
         main_job(admin, client)
-        rules = json.loads(admin.types(f"{client} cluster status -o json"))["rules"]
+        rules = json.loads(admin.shell(f"{client} cluster status -o json"))["rules"]
         for sequence, node in enumerate(nodes, 2):
             install(node, deb)
-            node.types(f"grep mine {CONFIG}", "systemctl show --property Type quartermaster | grep notify")
-            until(node, "quartermaster health readyz --addr http://127.0.0.1:8091")
-            admin.types(f"{client} usage report --slave web-1 --sequence {sequence} --bytes 10MB")
+            node.shell(f"grep mine {CONFIG}", "systemctl show --property Type quartermaster | grep notify")
+            node.retry("quartermaster health readyz --addr http://127.0.0.1:8091")
+            admin.shell(f"{client} usage report --slave web-1 --sequence {sequence} --bytes 10MB")
         install(admin, deb)
-        admin.types(LOGIN, "quartermaster journal verify")
-        until(admin, "quartermaster status >status && tr -d ' ' <status | grep 150MB")
+        admin.shell(LOGIN, "quartermaster journal verify")
+        admin.retry("quartermaster status >status && tr -d ' ' <status | grep 150MB")
         say(f"0.2 with rules {rules} is upgraded machine by machine: settings and usage stay, and the journals agree")
 
 
 def make_packages(work: Path) -> None:
-    """Makes them twice, and alike."""
+    """Builds the packages twice, and checks that they are reproducible."""
     for folder in ("packages", "again"):
-        run("scripts/package", work / folder, shown=True)
+        system("scripts/package", work / folder, show=True)
     names = sorted(path.name for path in (work / "packages").iterdir())
     same, *_ = filecmp.cmpfiles(work / "packages", work / "again", names, shallow=False)
-    expect(len(names) == 3 and same == names, f"the same input gives the same bytes of {names}")
+    # There are three packages, the SBOM and the checksums.
+    expect(len(names) == 5 and same == names, f"the same input gives the same bytes of {names}")
 
 
-def make_released(work: Path, binary: Path | None) -> None:
-    run("git", "clone", "--quiet", "--no-checkout", ROOT, work / "source")
-    run("git", "-C", work / "source", "checkout", "--quiet", RELEASE)
-    given = [f"QUARTERMASTER_BIN={binary.resolve()}"] if binary else []
-    run("env", "-u", "QUARTERMASTER_BIN", "-C", work / "source", *given, "scripts/package", work / "old", shown=True)
+def make_released(work: Path, binary: Path) -> None:
+    system("git", "clone", "--quiet", "--no-checkout", ROOT, work / "source")
+    system("git", "-C", work / "source", "checkout", "--quiet", RELEASE)
+    system("env", f"QUARTERMASTER_BIN={binary.resolve()}", "scripts/package", work / "old", cwd=work / "source", show=True)
 
 
-def campaign(packages: Path | None, old: Path | None) -> int:
-    expect(os.geteuid() == 0, "this is root, who alone can boot a machine")
-    with tempfile.TemporaryDirectory(prefix="quartermaster-package-") as folder:
-        work = Path(folder)
+def campaign(packages: Path | None, old: Path) -> int:
+    with temp_dir() as work:
         if packages:
             (work / "packages").symlink_to(packages.resolve())
         else:
             make_packages(work)
         make_released(work, old)
         bare_debian(work / "bare", "systemd", "systemd-sysv", "adduser", "curl")
-        # This machine's network and processes are out of reach there, and all that is started ends with it.
-        namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        return subprocess.run([*namespaces, sys.executable, "-B", __file__, "--inside", work], check=False).returncode
+        return rerun_isolated("--inside", work)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak package", description=__doc__)
     parser.add_argument("--packages", type=Path, metavar="DIR", help="packages that are there already")
-    parser.add_argument("--old", type=Path, metavar="BINARY", help=f"a build of {RELEASE}; without it, one is made")
+    parser.add_argument("--old", type=Path, metavar="BINARY", help=f"a build of {RELEASE}; scripts/soak provides one by default")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not (work := options.inside):
@@ -208,7 +199,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Problem as problem:
-        raise SystemExit(f"error: {problem}") from None
+    run_main(main)

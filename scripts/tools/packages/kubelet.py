@@ -5,7 +5,6 @@ only the program. A real kubelet would need a container runtime, and would chang
 """
 
 import base64
-import http.client
 import os
 import re
 import shlex
@@ -16,11 +15,13 @@ import time
 from pathlib import Path
 from typing import Any
 
-from nodes import Problem
+from testkit import ROOT
+from testkit.checks import Problem
+from testkit.process import system
+from testkit.web import NoResponse, request
 
 from packages import image
 from packages.kubernetes import BRIDGE, HOST, PORT, ApiServer
-from packages.stack import ROOT, run
 
 NAMESPACE = "licenses"
 OBJECTS = f"api/v1/namespaces/{NAMESPACE}"
@@ -48,11 +49,11 @@ class Pod:
         self.reported: Any = None
         self.token = ""
         self.address = f"fd00::{number}" if kubelet.is_ipv6_only else f"10.200.{number // 200}.{number % 200 + 2}"
-        run("ip", "netns", "add", self.network)
-        run("ip", "link", "add", self.network, "up", "master", BRIDGE, "type", "veth", "peer", "eth0", "netns", self.network)
+        system("ip", "netns", "add", self.network)
+        system("ip", "link", "add", self.network, "up", "master", BRIDGE, "type", "veth", "peer", "eth0", "netns", self.network)
         address = f"{self.address}/64 nodad" if kubelet.is_ipv6_only else f"{self.address}/16"
         for change in ("link set lo up", "link set eth0 up", f"address add {address} dev eth0"):
-            run("ip", "-n", self.network, *change.split())
+            system("ip", "-n", self.network, *change.split())
 
     @property
     def is_node(self) -> bool:
@@ -141,14 +142,12 @@ class Pod:
         if probe not in container:
             return True
         [port] = [port["containerPort"] for port in container["ports"] if port["name"] == container[probe]["httpGet"]["port"]]
-        connection = http.client.HTTPConnection(self.address, port, timeout=container[probe]["timeoutSeconds"])
+        url = f"http://[{self.address}]:{port}" if ":" in self.address else f"http://{self.address}:{port}"
+        settings = container[probe]
         try:
-            connection.request("GET", container[probe]["httpGet"]["path"])
-            return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+            return request(url, "GET", settings["httpGet"]["path"], timeout=settings["timeoutSeconds"]).status == 200
+        except NoResponse:
             return False
-        finally:
-            connection.close()
 
     def sync(self, objects: Objects) -> None:
         try:
@@ -203,7 +202,7 @@ class Pod:
             self.kubelet.faults.append(f"{self.name} exited with {self.process.returncode} when it was stopped")
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.about["uid"]}}
         self.kubelet.api.send("DELETE", f"{OBJECTS}/pods/{self.name}", options)
-        run("ip", "netns", "delete", self.network)
+        system("ip", "netns", "delete", self.network)
         return True
 
 
@@ -227,7 +226,7 @@ class Kubelet(threading.Thread):
         for name, text in (("hosts", ""), ("nsswitch.conf", "hosts: files\n")):
             (folder / name).write_text(text, encoding="utf-8")
             (folder / name).chmod(0o644)
-            run("mount", "--bind", folder / name, f"/etc/{name}")
+            system("mount", "--bind", folder / name, f"/etc/{name}")
         for name, zone in ZONES.items():
             labels = {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}
             room = {"cpu": "8", "memory": "16Gi", "pods": "110"}

@@ -4,15 +4,15 @@ import json
 import os
 import secrets
 import ssl
-import subprocess
-import urllib.error
-import urllib.request
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from nodes import Problem
+from testkit.checks import Problem, wait_until
+from testkit.process import Daemon, system
+from testkit.web import request
 
-from packages.stack import run, wait_for
+from packages.stack import STEP_SECONDS
 
 BRIDGE = "pods"
 HOST, PORT = "10.200.0.1", 6443
@@ -22,53 +22,45 @@ class ApiServer:
     """A client with all permissions."""
 
     def __init__(self, ca: Path, token: str) -> None:
-        tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca))
-        self.opener, self.token = urllib.request.build_opener(urllib.request.ProxyHandler({}), tls), token
+        self.tls = ssl.create_default_context(cafile=ca)
+        self.token = token
 
     def send(self, method: str, path: str, body: object = None) -> Any:
         """Returns the response, or None if the object is gone or has been replaced."""
         kind = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
-        data = None if body is None else json.dumps(body).encode()
-        try:
-            with self.opener.open(urllib.request.Request(f"https://{HOST}:{PORT}/{path}", data, headers, method=method)) as reply:
-                return json.load(reply)
-        except urllib.error.HTTPError as error:
-            message = error.read().decode()
-            if error.code in (404, 409) or "metadata.uid" in message:
-                return None
-            raise Problem(f"{method} {path}: {message}") from None
+        response = request(f"https://{HOST}:{PORT}", method, f"/{path}", body, headers, tls=self.tls)
+        if response.status < 300:
+            return response.json()
+        if response.status in (404, 409) or "metadata.uid" in response.text:
+            return None
+        raise Problem(f"{method} {path}: {response.text}")
 
 
 def start_control_plane(folder: Path) -> ApiServer:
     """Points `kubectl` and `helm` at a new cluster. Call this in new network, mount and process namespaces."""
-    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    system("mount", "-t", "tmpfs", "tmpfs", "/run")
     for change in (
         "link set lo up",
         f"link add {BRIDGE} up address 02:00:00:00:00:01 type bridge",
         f"address add {HOST}/16 dev {BRIDGE}",
         f"address add fd00::1/64 dev {BRIDGE} nodad",
     ):
-        run("ip", *change.split())
+        system("ip", *change.split())
     key, token, config, ca = folder / "accounts.key", secrets.token_hex(16), folder / "kubeconfig", folder / "api/apiserver.crt"
-    run("openssl", "genrsa", "-out", key, "2048")
+    system("openssl", "genrsa", "-out", key, "2048")
     (folder / "tokens.csv").write_text(f"{token},operator,1,system:masters\n", encoding="utf-8")
-    os.environ.update(KUBECONFIG=str(config), KUBECACHEDIR=str(folder / "cache"), no_proxy="*", NO_PROXY="*")
+    os.environ.update(KUBECONFIG=str(config))
     for words in (
         f"set-cluster own --server https://{HOST}:{PORT} --certificate-authority {ca}",
         f"set-credentials operator --token {token}",
         "set-context own --cluster own --user operator",
         "use-context own",
     ):
-        run("kubectl", "config", *words.split())
+        system("kubectl", "config", *words.split())
 
     def start(command: str) -> None:
-        with (folder / f"{command.split()[0]}.log").open("wb") as log:
-            subprocess.Popen(command.split(), stdout=log, stderr=log)
-
-    def starting() -> list[str]:
-        asked = subprocess.run(["kubectl", "get", "--raw", "/readyz"], capture_output=True, text=True, check=False)
-        return [asked.stderr] if asked.returncode else []
+        Daemon(*command.split(), log=folder / f"{command.split()[0]}.log")
 
     start(f"etcd --data-dir {folder}/etcd --unsafe-no-fsync")
     # The machines send no heartbeats, so nothing may taint them.
@@ -78,7 +70,8 @@ def start_control_plane(folder: Path) -> ApiServer:
         f" --advertise-address {HOST} --service-cluster-ip-range 10.96.0.0/24,fd01::/112"
         " --authorization-mode RBAC --disable-admission-plugins TaintNodesByCondition"
     )
-    wait_for("the API server", starting)
+    is_ready = partial(system, "kubectl", "get", "--raw", "/readyz")
+    wait_until("the API server is ready", is_ready, STEP_SECONDS, interval=1, ignore=(Problem,))
     client = f"--kubeconfig {config} --leader-elect=false --secure-port 0"
     start(f"kube-controller-manager {client} --root-ca-file {ca} --controllers *,-node-lifecycle-controller")
     start(f"kube-scheduler {client}")
@@ -86,4 +79,4 @@ def start_control_plane(folder: Path) -> ApiServer:
 
 
 def get(*what: str) -> Any:
-    return json.loads(run("kubectl", "get", *what, "--output", "json"))
+    return json.loads(system("kubectl", "get", *what, "--output", "json"))

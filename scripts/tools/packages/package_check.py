@@ -6,16 +6,18 @@ package_check.py --binary BINARY
 import argparse
 import hashlib
 import json
-import os
 import platform
 import re
-import subprocess
-import tempfile
 from pathlib import Path
+
+from testkit import ROOT
+from testkit.checks import expect, skip
+from testkit.process import host_environment, run
+from testkit.tool import run_main, temp_dir
 
 from packages import image_check
 
-ROOT = Path(__file__).resolve().parents[3]
+DEBIAN_12_GLIBC = (2, 36)
 RHEL_9 = {"GLIBC": (2, 34), "GLIBCXX": (3, 4, 29), "CXXABI": (1, 3, 13)}
 ALL = [
     ("bin/quartermaster", 0o755),
@@ -48,35 +50,35 @@ TARBALL = [
 ]
 
 
-def output(*command: object, **environment: str) -> str:
-    """What a command prints; it must neither fail nor warn."""
-    words = [str(word) for word in command]
-    done = subprocess.run(words, env={**os.environ, **environment}, capture_output=True, text=True, check=False)
-    if done.returncode != 0 or done.stderr:
-        raise SystemExit(f"error: {' '.join(words)} ended with {done.returncode}:\n{done.stdout[-2000:]}{done.stderr}")
-    return done.stdout
-
-
-def expect(holds: bool, what: str) -> None:
-    if not holds:
-        raise SystemExit(f"error: the package is wrong: {what}")
+def output(*command: object, env: dict[str, str] | None = None) -> str:
+    """Returns the output of a command that must neither fail nor warn."""
+    result = run(*command, env=env, timeout=None)
+    expect(not result.stderr, f"{command[0]} prints no warning: {result.stderr}")
+    return result.stdout
 
 
 def has_files(folder: Path, expected: list[tuple[str, int]]) -> None:
     for path, mode in expected:
-        expect((folder / path).is_file(), f"{path} is missing")
+        expect((folder / path).is_file(), f"{path} exists")
         found = (folder / path).stat()
-        expect(found.st_mode & 0o7777 == mode and found.st_size > 0, f"{path} has mode {found.st_mode:o}")
+        expect(
+            found.st_mode & 0o7777 == mode and found.st_size > 0, f"{path} is not empty and has mode {mode:o}: {found.st_mode:o}"
+        )
 
 
 def check_deb(package: Path, folder: Path, version: str) -> None:
     output("dpkg-deb", "--raw-extract", package, folder)
     has_files(folder, [*DEB, *((f"DEBIAN/{script}", 0o755) for script in ("postinst", "prerm", "postrm"))])
     fields = dict(line.split(": ", 1) for line in output("dpkg-deb", "--field", package).splitlines() if line[0] != " ")
-    expect((fields["Package"], fields["Version"]) == ("quartermaster", version), f"it is {fields}")
-    expect("libc6 (>= " in fields["Depends"] and "libstdc++6" in fields["Depends"], f"it needs {fields['Depends']}")
+    expect(
+        (fields["Package"], fields["Version"]) == ("quartermaster", version), f"the deb has the right name and version: {fields}"
+    )
+    expect(
+        "libc6 (>= " in fields["Depends"] and "libstdc++6" in fields["Depends"],
+        f"the deb depends on libc and libstdc++: {fields['Depends']}",
+    )
     settings = (folder / "DEBIAN/conffiles").read_text(encoding="utf-8")
-    expect(settings == "/etc/quartermaster/quartermaster.toml\n", f"its settings are {settings}")
+    expect(settings == "/etc/quartermaster/quartermaster.toml\n", f"the deb marks its configuration file: {settings}")
     output("sh", "-c", f"cd {folder} && md5sum --quiet --check DEBIAN/md5sums")
     for script in ("postinst", "prerm", "postrm"):
         output("sh", "-n", folder / "DEBIAN" / script)
@@ -93,35 +95,41 @@ def check_content(usr: Path, work: Path) -> None:
         output("systemd-analyze", "verify", "--man=no", work / unit.name)
     for page in (usr / "share/doc/quartermaster").rglob("*.md"):
         for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text(encoding="utf-8")):
-            expect((page.parent / link).exists(), f"{page.name} links to {link}, which is not installed")
+            expect((page.parent / link).exists(), f"{link} is installed, because {page.name} links to it")
 
 
 def check_rpm(package: Path, work: Path) -> None:
     query = ["rpm", "--dbpath", work / "rpmdb", "--query", "--package", package]
     files = output(*query, "--list").split()
-    expect(all(f"/usr/{path}" in files for path, _ in ALL), f"the rpm has only {files}")
-    expect(output(*query, "--configfiles") == "/etc/quartermaster/quartermaster.toml\n", "the rpm has no settings")
-    # A newer glibc than Debian 12's makes a binary that is for its own systems only.
-    if numbers(platform.libc_ver()[1]) <= (2, 36):
-        needed = re.findall(r"\((GLIBC|GLIBCXX|CXXABI)_([\d.]+)\)", output(*query, "--requires"))
-        too_new = [(name, version) for name, version in needed if numbers(version) > RHEL_9[name]]
-        expect(bool(needed) and not too_new, f"RHEL 9 lacks {too_new}")
+    expect(all(f"/usr/{path}" in files for path, _ in ALL), f"the rpm has all files: {files}")
+    expect(output(*query, "--configfiles") == "/etc/quartermaster/quartermaster.toml\n", "the rpm marks its configuration file")
+
+    needed = re.findall(r"\((GLIBC|GLIBCXX|CXXABI)_([\d.]+)\)", output(*query, "--requires"))
+    expect(needed, "the rpm names the library versions that it needs")
+    too_new = [(name, version) for name, version in needed if numbers(version) > RHEL_9[name]]
+    if too_new and numbers(platform.libc_ver()[1]) > DEBIAN_12_GLIBC:
+        skip("glibc", "compatibility with RHEL 9 can only be checked in a build on Debian 12 or older")
+        return
+    expect(not too_new, f"RHEL 9 has every library version that the rpm needs: {too_new}")
 
 
 def check_checksums(folder: Path) -> None:
-    checked = output("env", "-C", folder, "sha256sum", "--check", "--strict", "SHA256SUMS", LC_ALL="C").splitlines()
+    checked = output("env", "-C", folder, "sha256sum", "--check", "--strict", "SHA256SUMS").splitlines()
     files = [f"{path.name}: OK" for path in folder.glob("quartermaster*")]
-    expect(sorted(checked) == sorted(files) and len(files) == 4, f"SHA256SUMS covers {checked}")
+    expect(sorted(checked) == sorted(files) and len(files) == 4, f"SHA256SUMS covers all four files: {checked}")
 
 
 def check_sbom(file: Path, binary: Path, version: str) -> None:
     sbom = json.loads(file.read_text(encoding="utf-8"))
     product, names = sbom["metadata"]["component"], {one["name"] for one in sbom["components"]}
     is_of_binary = product["hashes"][0]["content"] == hashlib.sha256(binary.read_bytes()).hexdigest()
-    expect(product["version"] == version and is_of_binary, f"the SBOM describes {product}")
-    expect({"openraft", "librocksdb-sys", "rustls"} <= names and "proptest" not in names, f"the SBOM lists {sorted(names)}")
+    expect(product["version"] == version and is_of_binary, f"the SBOM describes the binary: {product}")
+    expect(
+        {"openraft", "librocksdb-sys", "rustls"} <= names and "proptest" not in names,
+        f"the SBOM lists only linked crates: {sorted(names)}",
+    )
     known = {one["bom-ref"] for one in [product, *sbom["components"]]}
-    expect(all({one["ref"], *one["dependsOn"]} <= known for one in sbom["dependencies"]), "the SBOM lacks a dependency")
+    expect(all({one["ref"], *one["dependsOn"]} <= known for one in sbom["dependencies"]), "the SBOM lists every dependency")
 
 
 def numbers(version: str) -> tuple[int, ...]:
@@ -133,10 +141,12 @@ def main() -> None:
     parser.add_argument("--binary", type=Path, required=True, help="what to package")
     binary = parser.parse_args().binary.resolve()
     version = output(binary, "version").split()[1]
-    with tempfile.TemporaryDirectory() as folder:
-        work = Path(folder)
-        # quick rather than small
-        output(ROOT / "scripts/package", work, QUARTERMASTER_BIN=str(binary), DPKG_DEB_COMPRESSOR_TYPE="none", QM_RPM_LEVEL="1")
+    with temp_dir() as work:
+        variables = host_environment() | {"QUARTERMASTER_BIN": str(binary), "QM_FORMATS": "deb rpm tarball"}
+        # Compression would take most of the time.
+        variables |= {"DPKG_DEB_COMPRESSOR_TYPE": "none", "QM_RPM_LEVEL": "1"}
+        output(ROOT / "scripts/package", work, env=variables)
+
         [deb], [tarball] = work.glob("quartermaster_*.deb"), work.glob("quartermaster-*.tar.gz")
         check_checksums(work)
         check_deb(deb, work / "deb", version)
@@ -151,4 +161,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

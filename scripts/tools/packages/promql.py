@@ -2,9 +2,10 @@
 
 import json
 import re
-import subprocess
 import tempfile
 from typing import Any
+
+from testkit.process import run
 
 IDENTITY = ("job", "cluster", "namespace", "service")
 """The labels that identify a cluster. A static configuration sets the first two, and the Operator all but `cluster`."""
@@ -34,5 +35,5 @@ def promtool(tests: dict[str, Any]) -> list[str]:
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
         json.dump(tests, file)
         file.flush()
-        done = subprocess.run(["promtool", "test", "rules", file.name], capture_output=True, text=True, check=False)
-    return [done.stdout + done.stderr] if done.returncode else []
+        result = run("promtool", "test", "rules", file.name, check=False, timeout=None)
+    return [result.stdout + result.stderr] if result.returncode else []

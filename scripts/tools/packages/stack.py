@@ -2,56 +2,43 @@
 
 import argparse
 import functools
-import http.client
-import io
 import json
 import os
 import shlex
 import shutil
-import subprocess
-import tarfile
-import time
-from collections.abc import Callable
 from typing import Any
 
-from nodes import Problem, say
+from testkit import ROOT
+from testkit.checks import Pending, Problem, say, wait_until
+from testkit.process import host_environment, run, system
+from testkit.tool import run_main, temp_dir
+from testkit.web import NoResponse, request
 
 from packages import boards, image
 
-ROOT = image.ROOT
 NODES = ("n1", "n2", "n3")
 CA_FILE = ROOT / "target/stack/ca.pem"
-PATIENCE = 180
+STEP_SECONDS = 180
 """Seconds that each step of a start may take."""
-
-
-def run(*command: object, shown: bool = False) -> bytes:
-    """The output of a command that must succeed, unless it is shown."""
-    words = [str(word) for word in command]
-    done = subprocess.run(words, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=not shown, check=False)
-    if done.returncode != 0:
-        why = (done.stderr or b"").decode(errors="replace")
-        raise Problem(f"{shlex.join(words)} ended with {done.returncode}\n{why}".strip())
-    return done.stdout
 
 
 @functools.cache
 def compose_command() -> list[str]:
     chosen = os.environ.get("QM_COMPOSE")
     for words in [shlex.split(chosen)] if chosen else [["docker", "compose"], ["docker-compose"]]:
-        if shutil.which(words[0]) and subprocess.run([*words, "version"], capture_output=True, check=False).returncode == 0:
+        if shutil.which(words[0]) and run(*words, "version", env=host_environment(), check=False).returncode == 0:
             return words
     raise Problem(f"{chosen or 'Compose'} is missing: install the package docker-compose-v2 (Ubuntu) or docker-compose")
 
 
-def compose(*words: str, shown: bool = False) -> bytes:
-    return run(*compose_command(), *words, shown=shown)
+def compose(*words: str, show: bool = False) -> str:
+    return system(*compose_command(), *words, show=show)
 
 
 def containers() -> dict[str, Any]:
     """What the engine says about each service's container."""
-    ids = compose("ps", "--all", "--quiet").decode().split()
-    found = [(one["Config"]["Labels"], one) for one in json.loads(run("docker", "inspect", *ids))] if ids else []
+    ids = compose("ps", "--all", "--quiet").split()
+    found = [(one["Config"]["Labels"], one) for one in json.loads(system("docker", "inspect", *ids))] if ids else []
     return {tags["com.docker.compose.service"]: one for tags, one in found if tags["com.docker.compose.oneoff"] == "False"}
 
 
@@ -69,23 +56,9 @@ def url(container: Any) -> str:
 
 
 def setup_file(container: Any, name: str) -> str:
-    with tarfile.open(fileobj=io.BytesIO(run("docker", "cp", f"{container['Id']}:/setup/{name}", "-"))) as archive:
-        file = archive.extractfile(archive.getmembers()[0])
-        return file.read().decode() if file else ""
-
-
-def wait_for(what: str, missing: Callable[[], list[str]]) -> None:
-    end = time.monotonic() + PATIENCE
-    while True:
-        try:
-            left = missing()
-        except (OSError, http.client.HTTPException) as error:
-            left = [str(error)]
-        if not left:
-            return
-        if time.monotonic() > end:
-            raise Problem(f"waited {PATIENCE} s for {what}: {'; '.join(left)}")
-        time.sleep(2)
+    with temp_dir() as folder:
+        system("docker", "cp", f"{container['Id']}:/setup/{name}", folder / "file")
+        return (folder / "file").read_text(encoding="utf-8")
 
 
 def unwell(found: dict[str, Any]) -> list[str]:
@@ -94,23 +67,39 @@ def unwell(found: dict[str, Any]) -> list[str]:
 
 
 def wait_until_serving() -> dict[str, Any]:
-    def starting() -> list[str]:
+    def are_healthy() -> bool | Pending:
         found = containers()
         for name, one in found.items():
             if name != "demo" and state(one) == "restarting" and one["RestartCount"] > 5:
-                raise Problem(f"{name} does not start:\n{compose('logs', '--no-color', '--tail', '4', name).decode()}")
-        return unwell(found)
+                raise Problem(f"{name} does not start:\n{compose('logs', '--no-color', '--tail', '4', name)}")
+        problems = unwell(found)
+        return not problems or Pending("; ".join(problems))
 
-    wait_for("the containers", starting)
+    wait_until("the containers are healthy", are_healthy, STEP_SECONDS, interval=2)
     found = containers()
     if "prometheus" in found:
         query = f"quartermaster_raft_voters >= {len(NODES)} and up == 1 and time() - timestamp(up) < 10"
         address = url(found["prometheus"])
-        wait_for("Prometheus", lambda: [] if len(boards.ask(address, query)) >= len(NODES) else ["it sees too few voters"])
+        wait_until(
+            "Prometheus sees all voters",
+            lambda: len(boards.query_values(address, query)) >= len(NODES),
+            STEP_SECONDS,
+            ignore=(Problem,),
+        )
     if "grafana" in found:
-        health = f"{url(found['grafana'])}/api/health"
-        wait_for("Grafana", lambda: [] if boards.get(health)["database"] == "ok" else ["it has no database"])
+        health = functools.partial(request, url(found["grafana"]), "GET", "/api/health")
+        wait_until(
+            "Grafana is ready", lambda: (health().json() or {}).get("database") == "ok", STEP_SECONDS, ignore=(NoResponse,)
+        )
     return found
+
+
+def wait_for_panels(prometheus: str, minutes: int = 0) -> None:
+    def have_data() -> bool | Pending:
+        empty = boards.empty_panels(prometheus, minutes)
+        return not empty or Pending("; ".join(empty))
+
+    wait_until("these panels have data", have_data, STEP_SECONDS, interval=2, ignore=(Problem,))
 
 
 def build(pgo: bool) -> None:
@@ -121,7 +110,7 @@ def build(pgo: bool) -> None:
     prebuilt = "FROM scratch AS build\nADD node.tar /image/node/\nADD demo.tar /image/demo/\n"
     (folder / "Dockerfile").write_text(prebuilt + images, encoding="utf-8")
     for target, tag in (("node", "quartermaster:local"), ("demo", "quartermaster-demo:local")):
-        run(
+        system(
             "docker",
             "build",
             "--target",
@@ -131,21 +120,21 @@ def build(pgo: bool) -> None:
             *(f"--build-arg={name}={labels[name]}" for name in labels),
             folder,
         )
-        say(f"image {tag}: {int(run('docker', 'image', 'inspect', '--format', '{{.Size}}', tag)) / 1e6:.0f} MB")
+        say(f"image {tag}: {int(system('docker', 'image', 'inspect', '--format', '{{.Size}}', tag)) / 1e6:.0f} MB")
     compose(
         "build",
-        *(name for name in ("prometheus", "alertmanager", "grafana") if name in compose("config", "--services").decode().split()),
+        *(name for name in ("prometheus", "alertmanager", "grafana") if name in compose("config", "--services").split()),
     )
 
 
 def up(demo: bool) -> None:
-    compose("up", "--detach", *([] if demo else ["--scale", "demo=0"]), shown=True)
+    compose("up", "--detach", *([] if demo else ["--scale", "demo=0"]), show=True)
     say("waiting for the cluster")
     found = wait_until_serving()
     if demo and "prometheus" in found:
         say("waiting for data on the dashboards")
         try:
-            wait_for("data on these panels", lambda: boards.empty_panels(url(found["prometheus"])))
+            wait_for_panels(url(found["prometheus"]))
         except Problem as problem:
             # The sample license may have been removed on purpose.
             say(f"{problem}; see `{shlex.join(compose_command())} logs demo`")
@@ -172,7 +161,7 @@ def status() -> None:
 
 
 def down(volumes: bool) -> None:
-    compose("down", *(["--volumes"] if volumes else []), shown=True)
+    compose("down", *(["--volumes"] if volumes else []), show=True)
     if volumes:
         CA_FILE.unlink(missing_ok=True)
 
@@ -195,7 +184,7 @@ def main() -> None:
     if not shutil.which("docker"):
         raise Problem("docker is missing: install it, such as the package docker.io")
     try:
-        run("docker", "version")
+        system("docker", "version")
     except Problem as problem:
         raise Problem(
             f"{problem}\nhint: start the engine, and join the group docker; `sudo docker compose up` works, too"
@@ -214,9 +203,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Problem as problem:
-        raise SystemExit(f"error: {problem}") from None
-    except KeyboardInterrupt:
-        raise SystemExit(130) from None
+    run_main(main)

@@ -5,11 +5,10 @@ released.py check --binary NEW [--fixtures tests/released/REVISION …]
 """
 
 import argparse
-import signal
-import sys
 from pathlib import Path
 
-from nodes import ROOT, Problem, ended, local
+from testkit import ROOT
+from testkit.tool import clean_own_environment, run_main
 
 from released import check, fixture, record
 
@@ -31,16 +30,12 @@ def arguments() -> argparse.Namespace:
 
 def main() -> None:
     options = arguments()
-    signal.signal(signal.SIGTERM, ended)
-    try:
-        if options.what == "make":
-            record.record(options.binary.resolve(), options.out, fixture.make(options.binary.resolve(), options.out))
-        else:
-            check.main(options.binary.resolve(), options.fixtures)
-    except (Problem, local.Problem) as problem:
-        print(f"error: {problem}", file=sys.stderr)
-        raise SystemExit(1) from None
+    clean_own_environment()
+    if options.what == "make":
+        record.record(options.binary.resolve(), options.out, fixture.make(options.binary.resolve(), options.out))
+    else:
+        check.main(options.binary.resolve(), options.fixtures)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from author import PASSWORD, Author
-from nodes import Daemon, local
+from testkit.checks import Pending, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.process import Daemon
 
 from released import tunnel, user_files
 from released.user_files import Expect
@@ -34,60 +35,68 @@ slave_label = "team"
 """
 
 
-def folder_of(by: Author) -> Path:
-    return by.home / user_files.FOLDER / "shipper"
+def folder_of(client: Client) -> Path:
+    return client.home / user_files.FOLDER / "shipper"
 
 
 @contextmanager
-def shipper(by: Author, gate_format: str, **totals: int) -> Iterator[None]:
+def shipper(client: Client, gate_format: str, **totals: int) -> Iterator[None]:
     """Serves a counter for each team, and configures the agent to scrape it."""
     metrics = "".join(f'log_bytes_total{{sink="store",team="{team}"}} {total}\n' for team, total in totals.items())
-    with tunnel.serving({"/metrics": metrics}, by.home, by.clock) as connection:
-        settings = CONFIG.format(api=by.node.api, format=gate_format, url=tunnel.URL) + connection
-        (folder_of(by) / "agent.toml").write_text(settings, encoding="utf-8")
+    with tunnel.serving({"/metrics": metrics}, client.home, client.clock) as connection:
+        settings = CONFIG.format(api=client.node.api, format=gate_format, url=tunnel.URL) + connection
+        (folder_of(client) / "agent.toml").write_text(settings, encoding="utf-8")
         yield
 
 
-def scrape(by: Author, gate_format: str, **totals: int) -> str:
+def scrape(client: Client, gate_format: str, **totals: int) -> str:
     """Runs the agent once, and returns the content of the gate's file."""
-    with shipper(by, gate_format, **totals):
-        user_files.command(by, "agent", "--config", "agent.toml", "--once", folder=folder_of(by))
-    return (folder_of(by) / f"gate.{gate_format}").read_text(encoding="utf-8")
+    with shipper(client, gate_format, **totals):
+        user_files.command(client, "agent", "--config", "agent.toml", "--once", folder=folder_of(client))
+    return (folder_of(client) / f"gate.{gate_format}").read_text(encoding="utf-8")
 
 
-def make(by: Author) -> None:
+def make(client: Client) -> None:
     """Leaves the gate of `web` closed, and that of `shop` open."""
-    by.do(201, "POST", "/api/v1/users", {"name": "shippers", "password": PASSWORD, "roles": ["reporter"]})
-    folder_of(by).mkdir(parents=True)
-    scrape(by, "csv", web=100, shop=100)
+    client.call(201, "POST", "/api/v1/users", {"name": "shippers", "password": PASSWORD, "roles": ["reporter"]})
+    folder_of(client).mkdir(parents=True)
+    scrape(client, "csv", web=100, shop=100)
     for gate_format in FORMATS:
-        if "closed" not in scrape(by, gate_format, web=20_100, shop=150):
-            by.surprises.append(f"no gate is closed in the {gate_format} file")
+        if "closed" not in scrape(client, gate_format, web=20_100, shop=150):
+            client.failures.append(f"no gate is closed in the {gate_format} file")
 
 
-def check_stored_gate(expect: Expect, by: Author, gate_format: str) -> None:
-    file = folder_of(by) / f"gate.{gate_format}"
+def check_stored_gate(expect: Expect, client: Client, gate_format: str) -> None:
+    file = folder_of(client) / f"gate.{gate_format}"
     released = file.read_text(encoding="utf-8")
     file.unlink()
 
-    with shipper(by, gate_format, web=20_100, shop=150):
-        agent = Daemon([by.node.binary, "agent", "--config", "agent.toml"], by.home / "shipper.log", by.clock, file.parent)
+    with shipper(client, gate_format, web=20_100, shop=150):
+        agent = Daemon(
+            client.node.binary,
+            "agent",
+            "--config",
+            "agent.toml",
+            log=client.home / "shipper.log",
+            clock=client.clock,
+            cwd=file.parent,
+        )
         try:
-            local.wait_for("the agent writes the gate's file", 60, lambda: (file.exists(), agent.last_words()))
+            wait_until("the agent writes the gate's file", lambda: file.exists() or Pending(agent.log_tail()))
         finally:
             agent.kill()
     expect(f"the gate's {gate_format} file during an outage", released, file.read_text(encoding="utf-8"))
 
 
-def check(expect: Expect, by: Author) -> None:
+def check(expect: Expect, client: Client) -> None:
     # Without a node, only the release's state can tell the agent that a gate is closed.
-    by.node.stop()
+    client.node.stop()
     for gate_format in FORMATS:
-        check_stored_gate(expect, by, gate_format)
-    by.node.start()
+        check_stored_gate(expect, client, gate_format)
+    client.node.start()
 
-    by.do(200, "PATCH", "/api/v1/pools/team-web", {"quota": "1MB"})
-    gate = scrape(by, "csv", web=20_600, shop=175)
+    client.call(200, "PATCH", "/api/v1/pools/team-web", {"quota": "1MB"})
+    gate = scrape(client, "csv", web=20_600, shop=175)
     expect("the gate after its quota was raised", "name,state,until\nshop,open,0\nweb,open,0\n", gate)
-    used = [by.do(200, "GET", f"/api/v1/slaves/{team}@shipper").get("used_bytes") for team in ("web", "shop")]
+    used = [client.call(200, "GET", f"/api/v1/slaves/{team}@shipper").get("used_bytes") for team in ("web", "shop")]
     expect("the bytes since the release's baseline", [20_500, 75], used)

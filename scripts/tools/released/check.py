@@ -1,7 +1,6 @@
 """Opens a released build's fixture with another build: whatever was promised must hold, more is welcome."""
 
 import json
-import time
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice
@@ -9,9 +8,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from author import Author
 from compat import UTC, parse_toml
-from nodes import Answer, Daemon, Problem, run
+from testkit.checks import Problem, wait_until
+from testkit.client import Client
+from testkit.process import Daemon, run
+from testkit.web import Response
 
 from released import exits, pair, questions, rules_8, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
@@ -19,8 +20,7 @@ from released.corrections import CORRECTED_RELEASES, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
 
-SHOWN = 5
-"""Most differences that are told of one thing."""
+MAX_DIFFERENCES_SHOWN = 5
 SETTLE_SECONDS = 20
 FIRST = "f014c14"
 BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
@@ -40,7 +40,7 @@ class Verdict:
 
     def judge(self, what: str, found: Iterable[object]) -> None:
         """Nothing found is well."""
-        told = list(islice(found, SHOWN))
+        told = list(islice(found, MAX_DIFFERENCES_SHOWN))
         if told:
             self.failures.append("\n".join([self.subject + what, *(f"    {one}" for one in told)]))
         else:
@@ -58,12 +58,12 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         correct_metrics(promised["metrics"])
     with opened(binary, fixtures) as at:
         if fixtures.name == FIRST:
-            answers = [as_recorded(answer) for answer in at.answers(asked)]
+            responses = [as_recorded(response) for response in at.responses(asked)]
         else:
-            Author(at.node, at.clock, at.home).wait_for_clock()
-            answers = at.answers(asked)
-        for one, answer in zip(asked, answers, strict=True):
-            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, answer))
+            Client(at.node, at.home).wait_for_clock()
+            responses = at.responses(asked)
+        for one, response in zip(asked, responses, strict=True):
+            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, response))
         endings(verdict, promised["exit_codes"], at)
         surfaces(verdict, promised, seen(at))
         goes_on(verdict, at)
@@ -72,9 +72,9 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
             restored(verdict, at)
     if (fixtures / "user.tar.gz").exists():
         with opened(binary, fixtures, archives=("node", "user")) as at:
-            by = Author(at.node, at.clock, at.home)
-            by.wait_for_clock()
-            user_files.check(verdict.expect, by, fixtures)
+            client = Client(at.node, at.home)
+            client.wait_for_clock()
+            user_files.check(verdict.expect, client, fixtures)
     with opened(binary, fixtures, archives=("killed",)) as at:
         killed(verdict, at)
         unpack(fixtures / "node.tar.gz", at.home, "operator")
@@ -91,31 +91,31 @@ def check_rules_8(verdict: Verdict, binary: Path, fixtures: Path) -> None:
 
     for finalize in (False, True):
         with opened(binary, fixtures, archives=("node", "user")) as at:
-            by = Author(at.node, at.clock, at.home)
-            by.who.update(at.who())
-            by.wait_for_clock()
+            client = Client(at.node, at.home)
+            client.credentials.update(at.who())
+            client.wait_for_clock()
             if finalize:
                 verdict.subject += "after finalizing: "
-                by.command(0, "cluster", "upgrade", "--finalize", "--yes")
-            rules_8.check(verdict.expect, by)
+                client.command(0, "cluster", "upgrade", "--finalize", "--yes")
+            rules_8.check(verdict.expect, client)
 
 
-def as_recorded(answer: Answer) -> Answer:
+def as_recorded(response: Response) -> Response:
     """The answer as it would be at the recorded cluster time."""
-    text = answer.text
+    text = response.text
     for late in range(1, LATE_SECONDS):
         moment = RECORDED + timedelta(seconds=late)
         text = text.replace(moment.isoformat(), RECORDED.isoformat())
         text = text.replace(f"{moment.timestamp():.0f}", f"{RECORDED.timestamp():.0f}")
-    return answer._replace(text=text)
+    return response._replace(text=text)
 
 
-def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
+def changes(one: questions.Question, response: Response) -> Iterator[Difference]:
     """How an answer differs from the recorded one."""
-    yield from differences(one["status"], answer.status, "status")
-    yield from differences(one["kind"], answer.kind, "content type")
-    old, new = one["answer"], shown(answer)
-    if one["path"] == "/api/v1/attention" and answer.status == 200:
+    yield from differences(one["status"], response.status, "status")
+    yield from differences(one["kind"], response.content_type, "content type")
+    old, new = one["answer"], shown(response)
+    if one["path"] == "/api/v1/attention" and response.status == 200:
         # These items describe the machine and the unfinished upgrade, not the release's data.
         new["items"] = [item for item in new["items"] if item["topic"] != "cluster"]
     is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
@@ -148,99 +148,105 @@ def endings(verdict: Verdict, codes: dict[str, int], at: Opened) -> None:
 
 def goes_on(verdict: Verdict, at: Opened) -> None:
     """The cluster takes writes, an agent's spool counts once, and all of it is there after a restart."""
-    by = Author(at.node, at.clock, at.home)
+    client = Client(at.node, at.home)
     report = {"slave": "after the upgrade", "sequence": 1, "rows": [{"bytes": 4711, "sourcetype": "syslog"}]}
-    by.do(200, "POST", "/api/v1/usage", report)
-    by.do(200, "PATCH", "/api/v1/pools/databases", {"description": "edited after the upgrade"})
-    token = by.do(200, "POST", "/api/v1/login", {"username": "bob", "password": "bob's second password"}, "nobody").get("token")
-    by.token("bob", str(token))
-    verdict.judge("the cluster goes on writing", by.surprises)
-    size = spool(verdict, at, by)
+    client.call(200, "POST", "/api/v1/usage", report)
+    client.call(200, "PATCH", "/api/v1/pools/databases", {"description": "edited after the upgrade"})
+    token = client.call(200, "POST", "/api/v1/login", {"username": "bob", "password": "bob's second password"}, "nobody").get(
+        "token"
+    )
+    client.add_token("bob", str(token))
+    verdict.judge("the cluster goes on writing", client.failures)
+    size = spool(verdict, at, client)
     verdict.expect("exit code of a node that is told to stop", 0, at.node.stop())
     at.node.start()
-    verdict.expect("a report after a restart", 4711, by.do(200, "GET", "/api/v1/slaves/after%20the%20upgrade").get("used_bytes"))
-    edited = by.do(200, "GET", "/api/v1/pools/databases").get("description")
+    verdict.expect(
+        "a report after a restart", 4711, client.call(200, "GET", "/api/v1/slaves/after%20the%20upgrade").get("used_bytes")
+    )
+    edited = client.call(200, "GET", "/api/v1/pools/databases").get("description")
     verdict.expect("an edited pool after a restart", "edited after the upgrade", edited)
-    verdict.expect("a login after a restart", "bob", by.do(200, "GET", "/api/v1/whoami", who="bob").get("username"))
-    verdict.expect("an agent's bytes after a restart", size, by.do(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
+    verdict.expect("a login after a restart", "bob", client.call(200, "GET", "/api/v1/whoami", who="bob").get("username"))
+    verdict.expect("an agent's bytes after a restart", size, client.call(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
 
 
-def has_newest_rules(verdict: Verdict, when: str, by: Author) -> None:
+def has_newest_rules(verdict: Verdict, when: str, client: Client) -> None:
     """The newest rules are in force, the directory keeps older builds out, and what rules 6 brought works."""
-    cluster = by.do(200, "GET", "/api/v1/cluster")
+    cluster = client.call(200, "GET", "/api/v1/cluster")
     newest = cluster["members"][0]["newest_rules"]
     verdict.expect(f"rules {when}", newest, cluster["rules"])
-    noted = parse_toml((by.node.data / "node.toml").read_text(encoding="utf-8"))
+    noted = parse_toml((client.node.data / "node.toml").read_text(encoding="utf-8"))
     verdict.expect(f"rules in node.toml {when}", newest, noted.get("needs_a_quartermaster_that_knows_rules"))
-    by.do(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
-    records = by.do(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]
+    client.call(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
+    records = client.call(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]
     verdict.expect(f"a reason {when}", [when], [record["origin"]["reason"] for record in records])
-    verdict.judge(f"requests and commands {when}", by.surprises)
+    verdict.judge(f"requests and commands {when}", client.failures)
 
 
 def finalized(verdict: Verdict, at: Opened) -> None:
     """The cluster goes straight to the newest rules, and what it signed before still holds."""
-    by = Author(at.node, at.clock, at.home)
-    by.command(0, "cluster", "upgrade", "--finalize", "--yes")
+    client = Client(at.node, at.home)
+    client.command(0, "cluster", "upgrade", "--finalize", "--yes")
     at.node.kill()
     at.node.start()
-    has_newest_rules(verdict, "after finalizing", by)
+    has_newest_rules(verdict, "after finalizing", client)
     at.node.stop()
     with open(at.node.data / "promise", "rb") as log:
         verdict.judge("the write-ahead log", ["has no mark of its own"] if log.read(8) == b"qmprom01" else [])
     position = at.home / "signed" / "position.txt"
     signed = ["--ca", at.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
-    done = run(at.binary, ["journal", "verify", "--data-dir", at.node.data, *signed], at.clock)
-    verdict.judge("journal verify", [done.stderr] if done.returncode else [])
+    result = run(at.binary, "journal", "verify", "--data-dir", at.node.data, *signed, clock=at.clock, check=False)
+    verdict.judge("journal verify", [result.stderr] if result.returncode else [])
 
 
 def restored(verdict: Verdict, at: Opened) -> None:
     """The released build's backup begins a cluster that has its records."""
-    by = Author(at.node, at.clock, at.home)
+    client = Client(at.node, at.home)
     signed, operator = at.home / "signed", at.home / "operator"
     at.node.data = at.home / "restored"
     where = ["--data-dir", at.node.data, "--operator-dir", operator, "--peer", at.node.peer, "--api", at.node.api]
-    by.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *where)
+    client.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *where)
     at.node.start()
-    by.command(0, "journal", "verify", "--ca", operator / "ca.pem", "--checkpoint", signed / "position.txt")
-    has_newest_rules(verdict, "after a restore", by)
+    client.command(0, "journal", "verify", "--ca", operator / "ca.pem", "--checkpoint", signed / "position.txt")
+    has_newest_rules(verdict, "after a restore", client)
 
 
 def rescued(verdict: Verdict, at: Opened) -> None:
     """So does the disk of a node whose upgrade was not finalized."""
-    by = Author(at.node, at.clock, at.home)
+    client = Client(at.node, at.home)
     at.node.kill()
-    by.offline(0, "cluster", "rescue", "--data-dir", at.node.data, "--operator-dir", at.home / "operator", "--yes")
+    client.offline(0, "cluster", "rescue", "--data-dir", at.node.data, "--operator-dir", at.home / "operator", "--yes")
     at.node.start()
-    verdict.expect("reports after a rescue", 20_100, by.do(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
-    has_newest_rules(verdict, "after a rescue", by)
+    verdict.expect("reports after a rescue", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
+    has_newest_rules(verdict, "after a rescue", client)
 
 
 def killed(verdict: Verdict, at: Opened) -> None:
     """A node that the released build left by being killed has all that it had acknowledged."""
-    by = Author(at.node, at.clock, at.home)
+    client = Client(at.node, at.home)
     wanted = json.loads((at.home / "killed.json").read_text(encoding="utf-8"))
-    verdict.expect("the journal of a killed node", wanted, by.do(200, "GET", f"/api/v1/journal/digest?seq={wanted['seq']}"))
-    verdict.expect("reports of a killed node", 20_100, by.do(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
+    verdict.expect("the journal of a killed node", wanted, client.call(200, "GET", f"/api/v1/journal/digest?seq={wanted['seq']}"))
+    verdict.expect("reports of a killed node", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
 
 
-def spool(verdict: Verdict, at: Opened, by: Author) -> int:
+def spool(verdict: Verdict, at: Opened, client: Client) -> int:
     """An agent goes on where the released one stopped; the bytes of its files."""
     folder = at.home / "agent"
     size = sum(path.stat().st_size for path in (folder / "logs").iterdir())
     verdict.judge("the agent's spool", [] if at.agent_status().get("pending_bytes") else ["nothing waits in it"])
     command = [at.binary, "agent", "--config", "agent.toml", "--addr", at.node.api]
-    agent = Daemon(command, at.home / "agent.log", at.clock, folder)
+    agent = Daemon(*command, log=at.home / "agent.log", clock=at.clock, cwd=folder)
     try:
-        end = time.monotonic() + SETTLE_SECONDS
-        while at.agent_status().get("counted_bytes") != size and agent.process.poll() is None and time.monotonic() < end:
-            time.sleep(0.1)
+        wait_until(
+            f"the agent has counted {size} bytes or exited",
+            lambda: at.agent_status().get("counted_bytes") == size or agent.process.poll() is not None,
+            SETTLE_SECONDS,
+        )
     finally:
         code = agent.stop()
-    verdict.judge("an agent ends well", [agent.last_words()] if code else [])
-    again = run(at.binary, [*command[1:], "--once"], at.clock, cwd=folder)
+    verdict.judge("an agent ends well", [agent.log_tail()] if code else [])
+    again = run(at.binary, *command[1:], "--once", clock=at.clock, cwd=folder, check=False)
     verdict.judge("an agent that looks once more", [again.stderr] if again.returncode else [])
-    verdict.expect("an agent's bytes", size, by.do(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
+    verdict.expect("an agent's bytes", size, client.call(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
     return size
 
 

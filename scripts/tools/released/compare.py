@@ -64,17 +64,17 @@ def differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
         yield Difference(path, old, new)
 
 
-def without_wording(answer: Any, path: str = "") -> Any:
+def without_wording(response: Any, path: str = "") -> Any:
     """Returns a response of our own API with each sentence reduced to its numbers, because wording may change."""
-    if isinstance(answer, dict):
-        return {key: without_wording(value, f"{path}.{key}") for key, value in answer.items()}
-    if isinstance(answer, list):
-        return [without_wording(value, path) for value in answer]
-    if not isinstance(answer, str) or answer == VARIES:
-        return answer
+    if isinstance(response, dict):
+        return {key: without_wording(value, f"{path}.{key}") for key, value in response.items()}
+    if isinstance(response, list):
+        return [without_wording(value, path) for value in response]
+    if not isinstance(response, str) or response == VARIES:
+        return response
     if path.endswith(ERROR_TEXTS):
         return VARIES
-    return " ".join(sorted(set(re.findall(r"\d+", answer)))) if path.endswith(SENTENCES) else answer
+    return " ".join(sorted(set(re.findall(r"\d+", response)))) if path.endswith(SENTENCES) else response
 
 
 def lost_lines(old: list[str], new: list[str]) -> Iterator[Difference]:

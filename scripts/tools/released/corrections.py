@@ -50,17 +50,17 @@ def corrected(one: Question) -> Question:
         return {**one, "answer": unshared(one["answer"])}
     if not re.search("/(messages|forecast)", one["path"]):
         return one
-    answer = one["answer"]
-    if isinstance(answer, list):
-        answer = feed(answer)
-    elif "entry" in answer:
-        entries = kept(answer["entry"])
-        answer = {**answer, "entry": entries, "paging": {**answer["paging"], "total": len(entries)}}
-    elif "items" in answer:
-        answer = {**answer, "items": kept(answer["items"])}
-    elif not kept([answer]):
+    response = one["answer"]
+    if isinstance(response, list):
+        response = feed(response)
+    elif "entry" in response:
+        entries = kept(response["entry"])
+        response = {**response, "entry": entries, "paging": {**response["paging"], "total": len(entries)}}
+    elif "items" in response:
+        response = {**response, "items": kept(response["items"])}
+    elif not kept([response]):
         return {**one, "status": 404, "answer": {}}
-    return {**one, "answer": reworded(answer)}
+    return {**one, "answer": reworded(response)}
 
 
 def correct_metrics(metrics: dict[str, Any]) -> None:

@@ -1,16 +1,15 @@
 """How commands end: each exit code, brought about as a user would."""
 
-import contextlib
 import json
+import os
 import signal
-import subprocess
 import time
-from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from threading import Thread
 
-from nodes import Clock, environment, local, run
+from testkit.clock import Clock
+from testkit.legacy import local
+from testkit.process import Daemon, run
+from testkit.web import Response, mock_server
 
 CASES = [
     (0, "version"),
@@ -44,50 +43,15 @@ SIGNED = [
 """The same for the files that a cluster signed, since version 0.2."""
 
 
-class Ailing(BaseHTTPRequestHandler):
-    """A node that has no quorum."""
-
-    def do_GET(self) -> None:
-        body = json.dumps(
-            {"error": {"code": "unavailable", "message": "no quorum", "numbers": {}, "hint": "", "done": "no"}}
-        ).encode()
-        self.send_response(503)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    do_POST = do_GET
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Says nothing."""
-
-
-@contextlib.contextmanager
-def ailing() -> Iterator[str]:
-    """Its address."""
-    server = HTTPServer(("127.0.0.1", 0), Ailing)
-    thread = Thread(target=server.serve_forever, args=(0.05,))
-    thread.start()
-    try:
-        yield f"http://127.0.0.1:{server.server_port}"
-    finally:
-        server.shutdown()
-        thread.join()
-        server.server_close()
+NO_QUORUM = {"error": {"code": "unavailable", "message": "no quorum", "numbers": {}, "hint": "", "done": "no"}}
 
 
 def interrupted(binary: Path, arguments: list[str], clock: Clock) -> int:
     """The exit code of a command that is interrupted while it waits."""
-    command = [str(binary), *arguments]
-    process = subprocess.Popen(command, env=environment(clock), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
+    with Daemon(binary, *arguments, log=Path(os.devnull), clock=clock) as command:
         time.sleep(0.5)
-        process.send_signal(signal.SIGINT)
-        return process.wait(10)
-    finally:
-        process.kill()
-        process.wait()
+        command.process.send_signal(signal.SIGINT)
+        return command.process.wait(10)
 
 
 def ended(binary: Path, api: str, home: Path, clock: Clock, commands: list[str]) -> list[int]:
@@ -96,11 +60,11 @@ def ended(binary: Path, api: str, home: Path, clock: Clock, commands: list[str])
     places = {"api": api, "home": str(home), "ca": f"{home}/operator/ca.pem", "closed": f"http://127.0.0.1:{closed}"}
     places["client"] = f"--addr {api} --user admin --password-file {home}/admin.password"
     codes = []
-    with ailing() as address:
+    with mock_server(lambda _: Response(503, "application/json", json.dumps(NO_QUORUM))) as server:
         for command in commands:
-            arguments = command.format(**places, ailing=address).split()
+            arguments = command.format(**places, ailing=server.url).split()
             if "--follow" in arguments:
                 codes.append(interrupted(binary, arguments, clock))
             else:
-                codes.append(run(binary, arguments, clock).returncode)
+                codes.append(run(binary, *arguments, clock=clock, check=False).returncode)
     return codes

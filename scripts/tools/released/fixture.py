@@ -1,19 +1,21 @@
 """A cluster and an agent as a released build left them: made once, opened by every later build."""
 
 import json
-import subprocess
 import time
 from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from author import PASSWORD, Author
-from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_at_least, is_first_release, moment, say
+from testkit.checks import Problem, say, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.clock import CLOCK_FORMAT, Clock, parse_clock
+from testkit.node import Node, is_at_least, is_first_release
+from testkit.process import Daemon, run
 
 from released import history, identities, pair, prelude, questions, rules_8, user_files
 
-BEGIN = moment("2026-03-26 10:00:00")
+BEGIN = parse_clock("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
 NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json")
 SERVE = """\
@@ -86,7 +88,7 @@ def pack(archive: Path, folder: Path, names: tuple[str, ...]) -> None:
         "--sparse",
     ]
     command = ["tar", *same, "--use-compress-program=gzip -n9", "-cf", str(archive), "-C", str(folder), *names]
-    subprocess.run(command, check=True)
+    run(*command)
 
 
 def make(binary: Path, out: Path) -> list[questions.Question]:
@@ -104,8 +106,8 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
             pair.make(binary, home)
             pack(out / "pair.tar.gz", home, (pair.FOLDER,))
         node = Node(binary, home / "node", home / "node.log", clock, flags)
-        by = Author(node, clock, home)
-        asked = live(by, first, has_user_files, has_rules_8)
+        client = Client(node, home)
+        asked = live(client, first, has_user_files, has_rules_8)
         settings = SERVE + ("" if first else SERVE_LATER) + (SERVE_PREPARED if has_user_files else "")
         provider_files = []
         if has_rules_8:
@@ -116,52 +118,52 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
         pack(out / "agent.tar.gz", home, ("agent",))
         if has_user_files:
             pack(out / "user.tar.gz", home, (user_files.FOLDER,))
-        kill(by)
+        kill(client)
         pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json", *provider_files))
         (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
-        if by.surprises:
-            raise Problem("\n".join(["not as expected:", *by.surprises]))
+        if client.failures:
+            raise Problem("\n".join(["not as expected:", *client.failures]))
     return asked
 
 
-def live(by: Author, first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
+def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
     """Lets a cluster live through its days and stops it; what can be asked about it."""
-    node, home, clock = by.node, by.home, by.clock
-    by.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
+    node, home, clock = client.node, client.home, client.clock
+    client.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
     begin = ["cluster", "init", "--data-dir", node.data, "--operator-dir", home / "operator", "--name", "released"]
     begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
-    by.offline(0, *begin, "--admin-password-file", by.password_file)
+    client.offline(0, *begin, "--admin-password-file", client.password_file)
     agent = None
     try:
         node.start()
         if not first:
-            prelude.live(by)
+            prelude.live(client)
         for number, day in enumerate(history.DAYS):
             say(f"license day {number + 1} of {len(history.DAYS)}")
             begun = BEGIN + timedelta(days=number)
             clock.set(begun)
-            by.wait("/api/v1/cluster", "day", f"{begun:%Y-%m-%d}")
-            day(by)
+            client.wait_for_field("/api/v1/cluster", "day", f"{begun:%Y-%m-%d}")
+            day(client)
             if has_user_files:
-                user_files.watch(by, number)
+                user_files.watch(client, number)
             if has_rules_8:
-                rules_8.live(by, number)
+                rules_8.live(client, number)
             if number in (2, len(history.DAYS) - 1):
-                an_hour(node, clock, by)
-        history.last_hour(by)
+                an_hour(node, clock, client)
+        history.last_hour(client)
         agent = measure(node.binary, home / "agent", clock, node.api)
-        by.wait("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
-        asked = rules_8.finish(by) if has_rules_8 else []
+        client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
+        asked = rules_8.finish(client) if has_rules_8 else []
         if not first:
-            prelude.sign(by)
-        asked += user_files.make(by) if has_user_files else []
-        asked += ([] if first else prelude.questions()) + questions.everything(by)
-        (home / "credentials.json").write_text(json.dumps(by.who, indent=1) + "\n", encoding="utf-8")
-        tell(by)
+            prelude.sign(client)
+        asked += user_files.make(client) if has_user_files else []
+        asked += ([] if first else prelude.questions()) + questions.everything(client)
+        (home / "credentials.json").write_text(json.dumps(client.credentials, indent=1) + "\n", encoding="utf-8")
+        tell(client)
         node.stop()
         outage(agent, home / "agent")
         if has_user_files:
-            user_files.outage(by)
+            user_files.outage(client)
     finally:
         node.stop()
         if agent:
@@ -169,33 +171,30 @@ def live(by: Author, first: bool, has_user_files: bool, has_rules_8: bool) -> li
     return asked
 
 
-def kill(by: Author) -> None:
+def kill(client: Client) -> None:
     """Kills the node while it has records that its database has not: what it had acknowledged goes to a file."""
-    by.node.start()
+    client.node.start()
     try:
         for sequence in range(1, 201):
-            by.report("killed", sequence, sequence)
-        by.do(200, "PATCH", "/api/v1/pools/web", {"description": "edited before the node was killed"})
-        last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
-        digest = by.do(200, "GET", f"/api/v1/journal/digest?seq={last}")
+            client.report("killed", sequence, sequence)
+        client.call(200, "PATCH", "/api/v1/pools/web", {"description": "edited before the node was killed"})
+        last = client.call(200, "GET", "/api/v1/cluster")["applied_seq"]
+        digest = client.call(200, "GET", f"/api/v1/journal/digest?seq={last}")
     finally:
-        by.node.kill()
-    (by.home / "killed.json").write_text(json.dumps(digest) + "\n", encoding="utf-8")
+        client.node.kill()
+    (client.home / "killed.json").write_text(json.dumps(digest) + "\n", encoding="utf-8")
 
 
-def an_hour(node: Node, clock: Clock, by: Author) -> None:
+def an_hour(node: Node, clock: Clock, client: Client) -> None:
     """An hour passes for the node alone: it has its state's digest recorded."""
-    last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
+    last = client.call(200, "GET", "/api/v1/cluster")["applied_seq"]
     node.stop()
     steady = clock.environment.pop("FAKETIME_DONT_FAKE_MONOTONIC")
     node.start()
     clock.set(clock.now() + timedelta(minutes=61))
-    end = time.monotonic() + 20
+    marks = f"/api/v1/journal?after={last}&limit=1&kind=mark"
     # A request that is in progress when the clock jumps can fail.
-    while not by.ask("GET", f"/api/v1/journal?after={last}&limit=1&kind=mark").json().get("records"):
-        if time.monotonic() > end:
-            raise Problem("no mark after an hour")
-        time.sleep(0.2)
+    wait_until("the hourly digest is recorded", lambda: client.request("GET", marks).json().get("records"), 20, interval=0.2)
     time.sleep(1)
     node.stop()
     clock.environment["FAKETIME_DONT_FAKE_MONOTONIC"] = steady
@@ -214,7 +213,9 @@ def measure(binary: Path, agent: Path, clock: Clock, api: str) -> Daemon:
     (agent / "password").write_text(f"{PASSWORD}\n", encoding="utf-8")
     for name in ("app.log", "access.log", "worker.log"):
         (agent / "logs" / name).write_text(f"a line of {name}\n" * 300, encoding="utf-8")
-    return Daemon([binary, "agent", "--config", "agent.toml", "--addr", api], agent.parent / "agent.log", clock, agent)
+    return Daemon(
+        binary, "agent", "--config", "agent.toml", "--addr", api, log=agent.parent / "agent.log", clock=clock, cwd=agent
+    )
 
 
 def outage(daemon: Daemon, agent: Path) -> None:
@@ -226,17 +227,17 @@ def outage(daemon: Daemon, agent: Path) -> None:
     (logs / "worker.log").write_text("the next file\n" * 100, encoding="utf-8")
     time.sleep(1)
     if daemon.stop() != 0:
-        raise Problem(f"the agent did not stop well:\n{daemon.last_words()}")
+        raise Problem(f"the agent did not stop well:\n{daemon.log_tail()}")
 
 
-def tell(by: Author) -> None:
+def tell(client: Client) -> None:
     """Says which kinds of records and refusals the journal has, for whoever changes the history."""
-    records = [one for after in range(0, 10_000, 1_000) for one in journal(by, after)]
+    records = [one for after in range(0, 10_000, 1_000) for one in journal(client, after)]
     kinds = {record["command"] for record in records}
-    codes = {record["refusal"]["code"] for record in records if "refusal" in record} | by.codes
+    codes = {record["refusal"]["code"] for record in records if "refusal" in record} | client.error_codes
     say(f"{len(records)} records of {len(kinds)} kinds: {' '.join(sorted(kinds))}")
     say(f"{len(codes)} kinds of refusals: {' '.join(sorted(codes))}")
 
 
-def journal(by: Author, after: int) -> list[dict[str, Any]]:
-    return list(by.do(200, "GET", f"/api/v1/journal?after={after}&limit=1000")["records"])
+def journal(client: Client, after: int) -> list[dict[str, Any]]:
+    return list(client.call(200, "GET", f"/api/v1/journal?after={after}&limit=1000")["records"])

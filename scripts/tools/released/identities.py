@@ -2,15 +2,15 @@
 
 import base64
 import json
-import subprocess
 from contextlib import closing
 from http.client import HTTPConnection
 from http.cookies import SimpleCookie
 from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
-from author import Author
-from nodes import Problem
+from testkit.checks import Problem
+from testkit.client import Client
+from testkit.process import run
 
 from released import tunnel
 from released.user_files import Expect
@@ -44,16 +44,12 @@ def encode(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
-def openssl(*arguments: str | Path, stdin: str = "") -> bytes:
-    return subprocess.run(["openssl", *arguments], input=stdin.encode(), capture_output=True, check=True).stdout
-
-
 def configure(home: Path) -> Path:
     """Creates the providers' signing key, and returns a node configuration file that has the provider for jobs."""
     folder = home / FOLDER
     folder.mkdir()
-    openssl("genrsa", "-out", folder / "key.pem", "2048")
-    modulus = openssl("rsa", "-in", folder / "key.pem", "-noout", "-modulus").decode().removeprefix("Modulus=")
+    run("openssl", "genrsa", "-out", folder / "key.pem", "2048")
+    modulus = run("openssl", "rsa", "-in", folder / "key.pem", "-noout", "-modulus").stdout.removeprefix("Modulus=")
     key = {"kty": "RSA", "kid": "1", "n": encode(bytes.fromhex(modulus)), "e": "AQAB"}
     (folder / "keys.json").write_text(json.dumps({"keys": [key]}), encoding="utf-8")
 
@@ -62,23 +58,25 @@ def configure(home: Path) -> Path:
     return config
 
 
-def id_token(by: Author, **claims: object) -> str:
-    now = int(by.clock.now().timestamp())
+def id_token(client: Client, **claims: object) -> str:
+    now = int(client.clock.now().timestamp())
     parts = ({"alg": "RS256", "kid": "1"}, {"aud": AUDIENCE, "iat": now, "exp": now + 600, **claims})
     message = ".".join(encode(json.dumps(part).encode()) for part in parts)
-    signature = openssl("dgst", "-sha256", "-sign", by.home / FOLDER / "key.pem", stdin=message)
+    file = client.home / "id-token.signature"
+    run("openssl", "dgst", "-sha256", "-sign", client.home / FOLDER / "key.pem", "-out", file, stdin=message)
+    signature = file.read_bytes()
     return f"{message}.{encode(signature)}"
 
 
-def sign_in_job(by: Author, status: int, project: str) -> str:
+def sign_in_job(client: Client, status: int, project: str) -> str:
     """Returns the login token, or an empty string if the job is rejected."""
-    body = {"id_token": id_token(by, iss=JOBS_ISSUER, sub="job", project_id=project)}
-    return str(by.do(status, "POST", "/api/v1/login/oidc", body, "nobody").get("token", ""))
+    body = {"id_token": id_token(client, iss=JOBS_ISSUER, sub="job", project_id=project)}
+    return str(client.call(status, "POST", "/api/v1/login/oidc", body, "nobody").get("token", ""))
 
 
-def browse(by: Author, path: str, cookies: dict[str, str]) -> str:
+def browse(client: Client, path: str, cookies: dict[str, str]) -> str:
     """Requests a console page that redirects, updates the cookies, and returns the new location."""
-    with closing(HTTPConnection(urlsplit(by.node.api).netloc, timeout=30)) as connection:
+    with closing(HTTPConnection(urlsplit(client.node.api).netloc, timeout=30)) as connection:
         connection.request("GET", path, headers={"Cookie": "; ".join(f"{name}={value}" for name, value in cookies.items())})
         response = connection.getresponse()
         if response.status != 303:
@@ -89,52 +87,52 @@ def browse(by: Author, path: str, cookies: dict[str, str]) -> str:
         return response.headers["Location"]
 
 
-def restart_with(by: Author, settings: str) -> None:
-    by.node.stop()
-    (by.home / "serve.toml").write_text(settings, encoding="utf-8")
-    by.node.start()
+def restart_with(client: Client, settings: str) -> None:
+    client.node.stop()
+    (client.home / "serve.toml").write_text(settings, encoding="utf-8")
+    client.node.start()
 
 
-def sign_in_person(by: Author, name: str) -> str:
+def sign_in_person(client: Client, name: str) -> str:
     """Signs in to the console as the same subject under any name, and returns the login token."""
-    settings = (by.home / "serve.toml").read_text(encoding="utf-8")
+    settings = (client.home / "serve.toml").read_text(encoding="utf-8")
     pages = {
         "/.well-known/openid-configuration": json.dumps(METADATA),
-        "/keys": (by.home / FOLDER / "keys.json").read_text(encoding="utf-8"),
+        "/keys": (client.home / FOLDER / "keys.json").read_text(encoding="utf-8"),
     }
     cookies: dict[str, str] = {}
 
-    with tunnel.serving(pages, by.home, by.clock) as connection:
-        restart_with(by, settings + PEOPLE_PROVIDER + connection)
-        query = dict(parse_qsl(urlsplit(browse(by, "/ui/oidc/start?provider=corp", cookies)).query))
-        token = id_token(by, iss=tunnel.URL, sub="7", nonce=query["nonce"], preferred_username=name, groups=["web"])
+    with tunnel.serving(pages, client.home, client.clock) as connection:
+        restart_with(client, settings + PEOPLE_PROVIDER + connection)
+        query = dict(parse_qsl(urlsplit(browse(client, "/ui/oidc/start?provider=corp", cookies)).query))
+        token = id_token(client, iss=tunnel.URL, sub="7", nonce=query["nonce"], preferred_username=name, groups=["web"])
         pages["/token"] = json.dumps({"id_token": token, "access_token": "access"})
-        browse(by, f"/ui/oidc/callback?code=1&state={query['state']}", cookies)
-        restart_with(by, settings)
+        browse(client, f"/ui/oidc/callback?code=1&state={query['state']}", cookies)
+        restart_with(client, settings)
     return cookies["__Host-qm"]
 
 
-def make(by: Author) -> None:
-    by.command(0, "user", "create", "ci", "--role", "seat_holder", "--no-password")
-    by.command(0, "user", "trust", "ci", "--provider", "jobs", "--claim", "project_id=42")
-    by.command(0, "user-group", "link", "web-team", "--provider", "corp", "--group", "web")
+def make(client: Client) -> None:
+    client.command(0, "user", "create", "ci", "--role", "seat_holder", "--no-password")
+    client.command(0, "user", "trust", "ci", "--provider", "jobs", "--claim", "project_id=42")
+    client.command(0, "user-group", "link", "web-team", "--provider", "corp", "--group", "web")
 
-    by.token("person", sign_in_person(by, "person"))
+    client.add_token("person", sign_in_person(client, "person"))
     # Unlike the login, an API token is still valid when the fixture is opened.
-    by.token("person", by.do(201, "POST", "/api/v1/tokens", {"label": "command line"}, "person")["token"])
+    client.add_token("person", client.call(201, "POST", "/api/v1/tokens", {"label": "command line"}, "person")["token"])
 
 
-def check(expect: Expect, by: Author) -> None:
-    by.token("new job", sign_in_job(by, 200, "42"))
+def check(expect: Expect, client: Client) -> None:
+    client.add_token("new job", sign_in_job(client, 200, "42"))
     for job in ("job", "new job"):
-        expect(f"the user of the {job}", "ci", by.do(200, "GET", "/api/v1/whoami", who=job).get("username"))
-    sign_in_job(by, 401, "43")
+        expect(f"the user of the {job}", "ci", client.call(200, "GET", "/api/v1/whoami", who=job).get("username"))
+    sign_in_job(client, 401, "43")
 
     # The release recorded which rule granted the job's login, so the login ends with that rule.
-    by.do(200, "PUT", "/api/v1/users/ci/trust", {"rules": []})
-    by.do(401, "GET", "/api/v1/whoami", who="job")
+    client.call(200, "PUT", "/api/v1/users/ci/trust", {"rules": []})
+    client.call(401, "GET", "/api/v1/whoami", who="job")
 
-    by.token("renamed", sign_in_person(by, "renamed"))
-    identity = by.do(200, "GET", "/api/v1/whoami", who="renamed")
+    client.add_token("renamed", sign_in_person(client, "renamed"))
+    identity = client.call(200, "GET", "/api/v1/whoami", who="renamed")
     expect("a renamed person keeps their account", ("person", ["web-team"]), (identity.get("username"), identity.get("groups")))
-    by.do(403, "POST", "/api/v1/tokens", {"label": "from a restricted token"}, "person")
+    client.call(403, "POST", "/api/v1/tokens", {"label": "from a restricted token"}, "person")

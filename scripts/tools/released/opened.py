@@ -1,7 +1,6 @@
 """The fixture of a released build, opened: a node and an agent run on copies of what it left."""
 
 import json
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -9,7 +8,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
-from nodes import Answer, Clock, Node, moment, run
+from testkit.clock import Clock, parse_clock
+from testkit.node import Node
+from testkit.process import run
+from testkit.web import Response
 
 from released import questions
 
@@ -26,24 +28,24 @@ class Opened(NamedTuple):
         """Headers by who asks."""
         return dict(json.loads((self.home / "credentials.json").read_text(encoding="utf-8")))
 
-    def answers(self, asked: list[questions.Question]) -> list[Answer]:
+    def responses(self, asked: list[questions.Question]) -> list[Response]:
         who = self.who()
         return [questions.put(one, self.node.api, self.node.metrics, who) for one in asked]
 
     def agent_status(self) -> dict[str, Any]:
         """What the agent's state directory holds."""
         state = self.home / "agent" / "state"
-        return dict(json.loads(run(self.binary, ["agent", "status", "--state-dir", state, "-o", "json"], self.clock).stdout))
+        return dict(json.loads(run(self.binary, "agent", "status", "--state-dir", state, "-o", "json", clock=self.clock).stdout))
 
 
 def unpack(archive: Path, folder: Path, *names: str) -> None:
-    subprocess.run(["tar", "-xzf", str(archive), "-C", str(folder), "--no-same-owner", *names], check=True)
+    run("tar", "-xzf", archive, "-C", folder, "--no-same-owner", *names)
 
 
 @contextmanager
 def opened(binary: Path, fixtures: Path, late: float = 0, archives: tuple[str, ...] = ("node", "agent")) -> Iterator[Opened]:
     """Starts the binary on a copy, at the fixture's clock or so many seconds later. Nothing of it stays."""
-    begin = moment((fixtures / "clock").read_text(encoding="utf-8")) + timedelta(seconds=late)
+    begin = parse_clock((fixtures / "clock").read_text(encoding="utf-8")) + timedelta(seconds=late)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
         for name in archives:

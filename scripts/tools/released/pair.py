@@ -6,12 +6,14 @@ retention, saved peer addresses, and a data directory that a peer has rejected.
 
 import json
 import shutil
-import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from author import PASSWORD, Author
-from nodes import Clock, Node, Problem, local, moment, run
+from testkit.checks import Problem, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.clock import Clock, parse_clock
+from testkit.node import Node
+from testkit.process import run
 
 from released import prelude
 from released.compare import differences, without_wording
@@ -39,53 +41,53 @@ def member_flags(node: Node) -> list[object]:
     return ["--data-dir", node.data, "--node-name", node.data.name, "--peer", peer_name(node), "--api", node.api]
 
 
-def archive_a_day(by: Author) -> None:
+def archive_a_day(client: Client) -> None:
     """Uses two pools, deletes one, lets the day's retention end, and saves the statement for that day."""
-    by.do(201, "POST", "/api/v1/keys", {"public_key": by.issuer("first")})
-    by.do(200, "PATCH", "/api/v1/settings", {"retention_days": 4})
-    by.install(201, "volume", {"quota": "1GB"})
+    client.call(201, "POST", "/api/v1/keys", {"public_key": client.new_issuer("first")})
+    client.call(200, "PATCH", "/api/v1/settings", {"retention_days": 4})
+    client.install(201, "volume", {"quota": "1GB"})
     for name, size in (("kept", 3000), ("deleted", 1000)):
-        by.do(201, "POST", "/api/v1/pools", {"name": name, "stack": "enterprise", "quota": 2000, "slaves": [name]})
-        by.report(name, 1, size)
+        client.call(201, "POST", "/api/v1/pools", {"name": name, "stack": "enterprise", "quota": 2000, "slaves": [name]})
+        client.report(name, 1, size)
 
-    prelude.go_to(by, "2026-03-11 10:00:00")
-    by.do(204, "DELETE", "/api/v1/pools/deleted")
+    prelude.go_to(client, "2026-03-11 10:00:00")
+    client.call(204, "DELETE", "/api/v1/pools/deleted")
     # The retention counts closed days, so one jump of the clock would not end it.
     for day in range(12, 18):
-        prelude.go_to(by, f"2026-03-{day} 08:00:00")
-        by.report("kept", day, 1)
-    prelude.write_checkpoint(by)
-    (by.home / "statement.json").write_text(json.dumps(by.do(200, "GET", STATEMENT)), encoding="utf-8")
+        prelude.go_to(client, f"2026-03-{day} 08:00:00")
+        client.report("kept", day, 1)
+    prelude.write_checkpoint(client)
+    (client.home / "statement.json").write_text(json.dumps(client.call(200, "GET", STATEMENT)), encoding="utf-8")
 
 
 def wait_for_file(file: Path) -> None:
-    local.wait_for(f"{file.name} is written", 60, lambda: (file.exists(), "it is missing"))
+    wait_until(f"{file.name} is written", file.exists)
 
 
 def make(binary: Path, home: Path) -> None:
     folder = home / FOLDER
     folder.mkdir()
-    clock = Clock(home / "pair.clock", moment("2026-03-10 10:00:00"))
+    clock = Clock(home / "pair.clock", parse_clock("2026-03-10 10:00:00"))
     operator = ["--operator-dir", folder / "operator", "--host", "127.0.0.1"]
 
     with ExitStack() as stack:
         first = create_node(stack, binary, folder / "n1", clock)
-        by = Author(first, clock, folder)
-        by.password_file.write_text(PASSWORD, encoding="utf-8")
-        settings = ["--name", "pair", "--zone", "UTC", "--admin-password-file", by.password_file]
-        by.offline(0, "cluster", "init", *member_flags(first), *operator, *settings)
+        client = Client(first, folder)
+        client.password_file.write_text(PASSWORD, encoding="utf-8")
+        settings = ["--name", "pair", "--zone", "UTC", "--admin-password-file", client.password_file]
+        client.offline(0, "cluster", "init", *member_flags(first), *operator, *settings)
         first.start()
-        archive_a_day(by)
+        archive_a_day(client)
 
         first.stop()
         shutil.copytree(first.data, folder / "rejected")
         first.start()
 
         second = create_node(stack, binary, folder / "n2", clock)
-        by.command(0, "cluster", "ticket", *operator, "--out", home / "n2.ticket")
-        by.offline(0, "cluster", "join", *member_flags(second), "--ticket", home / "n2.ticket")
+        client.command(0, "cluster", "ticket", *operator, "--out", home / "n2.ticket")
+        client.offline(0, "cluster", "join", *member_flags(second), "--ticket", home / "n2.ticket")
         second.start()
-        by.command(0, "cluster", "promote", 2)
+        client.command(0, "cluster", "promote", 2)
         for node in (first, second):
             wait_for_file(node.data / "addresses.toml")
 
@@ -95,14 +97,14 @@ def make(binary: Path, home: Path) -> None:
         first.spawn()
         wait_for_file(first.data / "conflict")
 
-    if by.surprises:
-        raise Problem("\n".join(by.surprises))
+    if client.failures:
+        raise Problem("\n".join(client.failures))
 
 
 def check_conflict(expect: Expect, node: Node) -> None:
     file = node.data / "conflict"
     reason = file.read_text(encoding="utf-8")
-    result = run(node.binary, node.command_line()[1:], node.clock)
+    result = run(node.binary, *node.command_line()[1:], clock=node.clock, check=False)
     expect("a rejected node exits with the release's reason", (1, True), (result.returncode, reason in result.stderr))
 
     file.unlink()
@@ -110,9 +112,9 @@ def check_conflict(expect: Expect, node: Node) -> None:
     node.stop()
 
 
-def check_statement(expect: Expect, by: Author) -> None:
-    released = json.loads((by.home / "statement.json").read_text(encoding="utf-8"))
-    statement = by.do(200, "GET", STATEMENT)
+def check_statement(expect: Expect, client: Client) -> None:
+    released = json.loads((client.home / "statement.json").read_text(encoding="utf-8"))
+    statement = client.call(200, "GET", STATEMENT)
     changes = differences(without_wording(released), without_wording(statement))
     expect("changes in the statement of an archived day", [], list(changes))
     costs = {pool["name"]: pool["cost_cents"] for pool in statement["pools"] if pool["used_bytes"]}
@@ -121,9 +123,9 @@ def check_statement(expect: Expect, by: Author) -> None:
 
 def check(expect: Expect, binary: Path, home: Path) -> None:
     folder = home / FOLDER
-    clock = Clock(home / "pair.clock", moment("2026-03-17 08:05:00"))
+    clock = Clock(home / "pair.clock", parse_clock("2026-03-17 08:05:00"))
     library = home / "resolver.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=FAILING_RESOLVER, text=True, check=True)
+    run("cc", "-shared", "-fPIC", "-xc", "-o", library, "-", stdin=FAILING_RESOLVER)
     clock.environment["LD_PRELOAD"] += f":{library}"
 
     with ExitStack() as stack:
@@ -132,8 +134,8 @@ def check(expect: Expect, binary: Path, home: Path) -> None:
         # Every lookup fails, so the nodes only get a quorum if they read the release's addresses.toml.
         nodes = [create_node(stack, binary, folder / name, clock) for name in ("n1", "n2")]
         for node in nodes:
-            node.more = tuple(f"--peer-address={number}={peer_name(peer)}" for number, peer in enumerate(nodes, 1))
+            node.flags = tuple(f"--peer-address={number}={peer_name(peer)}" for number, peer in enumerate(nodes, 1))
             node.spawn()
         for node in nodes:
             node.wait_until_ready()
-            check_statement(expect, Author(node, clock, folder))
+            check_statement(expect, Client(node, folder))

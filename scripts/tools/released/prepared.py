@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from nodes import local
+from testkit.legacy import local
 
 HOSTS = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
 """Prepared nodes share their ports, so each has an address of its own."""

@@ -3,8 +3,8 @@
 from typing import Any
 from urllib.parse import quote
 
-from author import Author
-from nodes import Answer, ask
+from testkit.client import Client
+from testkit.web import Response, request
 
 Question = dict[str, Any]
 SPLUNK = ["groups", "licenses", "localslave", "localpeer", "messages", "pools", "slaves", "peers", "stacks", "usage"]
@@ -15,23 +15,33 @@ def question(path: str, who: str = "admin", **more: Any) -> Question:
     return {"method": "GET", "path": path, "as": who, **more}
 
 
-def put(asked: Question, api: str, metrics: str, who: dict[str, dict[str, str]]) -> Answer:
+def put(asked: Question, api: str, metrics: str, who: dict[str, dict[str, str]]) -> Response:
     """Asks it."""
     headers = {**who[asked["as"]], **asked.get("headers", {})}
-    return ask(metrics if asked.get("port") == "metrics" else api, asked["method"], asked["path"], asked.get("body"), headers)
+    return request(metrics if asked.get("port") == "metrics" else api, asked["method"], asked["path"], asked.get("body"), headers)
 
 
-def everything(by: Author) -> list[Question]:
+def everything(client: Client) -> list[Question]:
     """All questions; those that keep a session alive come last."""
-    return [*native(by), *splunk(by), *elastic(), *redis(), *immuta(by), *health(), *refused(), *nuix(by), *seats()]
+    return [
+        *native(client),
+        *splunk(client),
+        *elastic(),
+        *redis(),
+        *immuta(client),
+        *health(),
+        *refused(),
+        *nuix(client),
+        *seats(),
+    ]
 
 
-def names(by: Author, path: str, field: str) -> list[str]:
-    items = by.do(200, "GET", f"/api/v1/{path}")["items"]
+def names(client: Client, path: str, field: str) -> list[str]:
+    items = client.call(200, "GET", f"/api/v1/{path}")["items"]
     return [quote(str(item[field]), safe="") for item in items]
 
 
-def native(by: Author) -> list[Question]:
+def native(client: Client) -> list[Question]:
     paths = ["whoami", "rights", "settings", "cluster", "users?limit=3", "users?limit=3&after=bob", "users?all=true"]
     paths += ["tokens?user=ann", "tokens?limit=1", "licenses?stack=small", "licenses?limit=2", "pools?stack=enterprise"]
     paths += [f"licenses?state={state}" for state in ("valid", "expired", "not_yet_valid", "untrusted")]
@@ -44,26 +54,27 @@ def native(by: Author) -> list[Question]:
         "messages?category=license_window",
     ]
     paths += [
-        f"usage/days?from=2026-03-25&to=2026-03-31&by={by}" for by in ("pool", "stack", "sourcetype", "host", "source", "index")
+        f"usage/days?from=2026-03-25&to=2026-03-31&by={client}"
+        for client in ("pool", "stack", "sourcetype", "host", "source", "index")
     ]
     paths += ["usage/days?from=2026-03-27&to=2026-03-28&by=source&limit=3", "usage/days"]
     collections = {"users": "name", "user-groups": "name", "roles": "name", "keys": "id", "licenses": "id", "groups": "name"}
     collections |= {"stacks": "id", "pools": "name", "slaves": "slave", "messages": "id", "seats": "type", "sessions": "seat"}
     for collection, field in collections.items():
         paths.append(collection)
-        paths += [f"{collection}/{name}" for name in names(by, f"{collection}?limit=100", field)]
+        paths += [f"{collection}/{name}" for name in names(client, f"{collection}?limit=100", field)]
     paths += [f"users/{name}/rights" for name in ("admin", "ann", "kim", "idx1")]
-    signed = by.do(200, "GET", "/api/v1/licenses?limit=100")["items"]
+    signed = client.call(200, "GET", "/api/v1/licenses?limit=100")["items"]
     paths += [f"licenses/{one['id']}/text" for one in signed if one["key"]]
-    for kind in names(by, "seats", "type"):
+    for kind in names(client, "seats", "type"):
         paths += [f"seats/{kind}/queue", f"seats/{kind}/history?from=2026-03-25&to=2026-03-31"]
     paths += ["sessions?state=held", "sessions?state=waiting", "sessions?type=review", "sessions?user=ann"]
-    return [question(f"/api/v1/{path}") for path in paths] + journal(by) + others()
+    return [question(f"/api/v1/{path}") for path in paths] + journal(client) + others()
 
 
-def journal(by: Author) -> list[Question]:
+def journal(client: Client) -> list[Question]:
     """Every record that there is now, and no later one."""
-    last = int(by.do(200, "GET", "/api/v1/cluster")["applied_seq"])
+    last = int(client.call(200, "GET", "/api/v1/cluster")["applied_seq"])
     pages = [f"?after={after}&limit={min(50, last - after)}" for after in range(0, last, 50)]
     pages += ["?after=0&limit=5&outcome=refused", "?after=0&limit=5&kind=report_usage", "?after=0&limit=5&actor=ann", "/1"]
     pages += [f"/digest?seq={seq}" for seq in (1, last // 2, last)]
@@ -83,9 +94,14 @@ def others() -> list[Question]:
     ]
 
 
-def splunk(by: Author) -> list[Question]:
-    entries = {"groups": "Enterprise", "pools": "web", "slaves": names(by, "slaves?limit=1", "slave")[0], "stacks": "enterprise"}
-    entries["licenses"] = names(by, "licenses?stack=enterprise&limit=1", "id")[0].upper()
+def splunk(client: Client) -> list[Question]:
+    entries = {
+        "groups": "Enterprise",
+        "pools": "web",
+        "slaves": names(client, "slaves?limit=1", "slave")[0],
+        "stacks": "enterprise",
+    }
+    entries["licenses"] = names(client, "licenses?stack=enterprise&limit=1", "id")[0].upper()
     entries |= {"localslave": "license", "localpeer": "license", "usage": "license_usage", "peers": entries["slaves"]}
     paths = ["server/info", "server/info/server-info"]
     for name in SPLUNK:
@@ -116,13 +132,13 @@ def redis() -> list[Question]:
     return [question("/v1/license"), question("/license")]
 
 
-def immuta(by: Author) -> list[Question]:
-    ids = [str(one["id"]) for one in by.do(200, "GET", "/admin/license")]
+def immuta(client: Client) -> list[Question]:
+    ids = [str(one["id"]) for one in client.call(200, "GET", "/admin/license")]
     paths = ["/admin/license", "/admin/license/licenseStatus", "/admin/license/usage", "/bim/rpc/user/current"]
     return [question(path) for path in [*paths, *(f"/admin/license/{number}" for number in ids)]]
 
 
-def nuix(by: Author) -> list[Question]:
+def nuix(client: Client) -> list[Question]:
     public = [question(path, "nobody") for path in ("/svc/licenses", "/svc/about", "/svc/v1/about", "/svc/system/health")]
     base = "/nuix-restful-service/svc"
     public.append(question(f"{base}/licenses", "nobody", headers={"accept": "application/vnd.nuix.v1+json"}))
@@ -130,7 +146,7 @@ def nuix(by: Author) -> list[Question]:
         question(f"/svc/{path}", "ned at work") for path in ("licenses", "v2/about", "asyncFunctions", "asyncFunctionsQueue")
     ]
     for who in ("ned at work", "ned once more"):
-        works = by.do(200, "GET", "/svc/asyncFunctions", who=who)
+        works = client.call(200, "GET", "/svc/asyncFunctions", who=who)
         asked += [question(f"/svc/asyncFunctions/{work['functionKey']}", who) for work in works]
     return [*public, *asked, question("/svc/asyncFunctions", "ned leaves")]
 

@@ -6,8 +6,10 @@ import time
 from pathlib import Path
 from typing import Any
 
-from author import Author
-from nodes import Answer, is_first_release, say, version
+from testkit.checks import say
+from testkit.client import Client
+from testkit.node import is_first_release, version
+from testkit.web import Response
 
 from released import exits, history, questions, surface
 from released.compare import VARIES, merged
@@ -20,10 +22,10 @@ LOCAL = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
 REVISION = re.compile(r"[0-9a-f]{40}")
 
 
-def shown(answer: Answer) -> Any:
+def shown(response: Response) -> Any:
     """A body as it is compared: JSON, or lines."""
-    value = answer.json() if "json" in answer.kind else None
-    return answer.text.splitlines() if value is None else value
+    value = response.json() if "json" in response.content_type else None
+    return response.text.splitlines() if value is None else value
 
 
 def without(value: Any, version: str) -> Any:
@@ -68,15 +70,15 @@ def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
     """Asks three times, at two moments: what differs is marked. Then notes the surface."""
     own, is_first = version(binary), is_first_release(binary)
     cases = exits.CASES if is_first else exits.CASES + exits.SIGNED
-    runs: list[list[Answer]] = []
+    runs: list[list[Response]] = []
     for late in (0, LATER, 0):
         say(f"asking {len(asked)} questions, {late} seconds after the fixture's clock")
         with opened(binary, out, late) as at:
             if not is_first:
-                Author(at.node, at.clock, at.home).wait_for_clock()
+                Client(at.node, at.home).wait_for_clock()
             # while leases are alive, records are added twice a second: a slow machine sees more of them
             time.sleep(2 if late else 0)
-            runs.append(at.answers(asked))
+            runs.append(at.responses(asked))
             if len(runs) == 3:
                 commands = [command for _, command in cases]
                 codes = exits.ended(binary, at.node.api, at.home, at.clock, commands)
@@ -92,7 +94,12 @@ def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
             body = merged(body, shown(other))
         body = without(body, own)
         told.append(
-            {**one, "status": first.status, "kind": first.kind, "answer": settled(one["path"], body) if is_first else body}
+            {
+                **one,
+                "status": first.status,
+                "kind": first.content_type,
+                "answer": settled(one["path"], body) if is_first else body,
+            }
         )
     (out / "answers.json").write_text(lines(told, 1) + "\n", encoding="utf-8")
 

@@ -10,16 +10,19 @@ import argparse
 import json
 import re
 import shutil
-import signal
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from author import Author
-from nodes import ROOT, Answer, Node, Problem, ended, local, moment
+from testkit import ROOT
+from testkit.checks import Problem
+from testkit.client import Client
+from testkit.clock import parse_clock
+from testkit.node import Node
+from testkit.tool import run_main
+from testkit.web import Response
 
 from released import questions
 from released.check import Verdict, as_recorded, tell
@@ -57,10 +60,10 @@ DIFFERS = [
 
 def command(at: Opened, *arguments: object) -> str:
     """Runs a command that must succeed."""
-    by = Author(at.node, at.clock, at.home)
-    said = by.offline(0, *arguments)
-    if by.surprises:
-        raise Problem("\n".join(by.surprises))
+    client = Client(at.node, at.home)
+    said = client.offline(0, *arguments)
+    if client.failures:
+        raise Problem("\n".join(client.failures))
     return said
 
 
@@ -78,7 +81,7 @@ def head(at: Opened, file: Path) -> dict[str, Any]:
 @contextmanager
 def restored(at: Opened, file: Path) -> Iterator[Opened]:
     """A node of a new cluster that goes on from the backup, on other ports."""
-    at.clock.set(moment((FIXTURES / "clock").read_text(encoding="utf-8")) + timedelta(seconds=LATER))
+    at.clock.set(parse_clock((FIXTURES / "clock").read_text(encoding="utf-8")) + timedelta(seconds=LATER))
     data = at.home / f"from {file.name}"
     node = Node(at.binary, data, data.with_suffix(".log"), at.clock, ["--config", at.home / "serve.toml"])
     where = ["--data-dir", data, "--operator-dir", at.home / "operator", "--node-name", "n1"]
@@ -92,25 +95,25 @@ def restored(at: Opened, file: Path) -> Iterator[Opened]:
 
 def own(at: Opened) -> dict[str, str]:
     """The names of a cluster and its node, and what stands for them when answers are compared."""
-    cluster = Author(at.node, at.clock, at.home).do(200, "GET", "/api/v1/cluster")
+    cluster = Client(at.node, at.home).call(200, "GET", "/api/v1/cluster")
     [node] = cluster["members"]
     names = {cluster["cluster_id"]: "<cluster>", cluster["cluster_id"].upper(): "<CLUSTER>"}
     return {**names, node["peer"]: "<peer>", node["api"].removeprefix("http://"): "<api>"}
 
 
-def comparable(path: str, answer: Answer, names: dict[str, str]) -> dict[str, Any]:
+def comparable(path: str, response: Response, names: dict[str, str]) -> dict[str, Any]:
     """An answer without the names of its node. Lists in which the node itself stands by its id get another order."""
-    text = as_recorded(answer).text
+    text = as_recorded(response).text
     if not path.startswith("/api/v1/journal"):
         # records keep the names that they were written with
         for name, general in names.items():
             text = text.replace(name, general)
-    body = shown(answer._replace(text=text))
+    body = shown(response._replace(text=text))
     if re.fullmatch(r"/services/licenser/(slaves|peers)", path):
         body = sorted(body)
     elif re.fullmatch(r"/services/licenser/(slaves|peers)\?output_mode=json", path):
         body["entry"].sort(key=lambda entry: str(entry["name"]))
-    return {"status": answer.status, "kind": answer.kind, "answer": body}
+    return {"status": response.status, "kind": response.content_type, "answer": body}
 
 
 def changes(path: str, old: Any, new: Any) -> Iterator[Difference]:
@@ -126,25 +129,25 @@ def check(binary: Path) -> Verdict:
     """Asks before the node is stopped, and after it was restored: from a new backup, and from the stored one."""
     verdict = Verdict()
     with opened(binary, FIXTURES, archives=("node",)) as at:
-        by = Author(at.node, at.clock, at.home)
-        by.who = at.who()
-        asked = questions.everything(by)
-        verdict.judge("what can be asked", by.surprises)
+        client = Client(at.node, at.home)
+        client.credentials = at.who()
+        asked = questions.everything(client)
+        verdict.judge("what can be asked", client.failures)
         # saved first: questions leave traces, too, such as failed logins
         fresh = at.home / "fresh.backup"
         save(at, fresh)
         names = own(at)
-        before = [comparable(one["path"], answer, names) for one, answer in zip(asked, at.answers(asked), strict=True)]
+        before = [comparable(one["path"], response, names) for one, response in zip(asked, at.responses(asked), strict=True)]
         at.node.stop()
         for file in (fresh, STORED):
             about = head(at, file)
             verdict.expect(f"{file.name}: rules", 5, about["rules"])
             with restored(at, file) as again:
-                digest = Author(again.node, at.clock, at.home).do(200, "GET", f"/api/v1/journal/digest?seq={about['seq']}")
+                digest = Client(again.node, at.home).call(200, "GET", f"/api/v1/journal/digest?seq={about['seq']}")
                 verdict.expect(f"{file.name}: the journal's digest", about["digest"], digest["digest"])
                 names = own(again)
-                for one, old, answer in zip(asked, before, again.answers(asked), strict=True):
-                    found = changes(one["path"], old, comparable(one["path"], answer, names))
+                for one, old, response in zip(asked, before, again.responses(asked), strict=True):
+                    found = changes(one["path"], old, comparable(one["path"], response, names))
                     verdict.judge(f"{file.name}: {one['method']} {one['path']} as {one['as']}", found)
     return verdict
 
@@ -163,16 +166,11 @@ def main() -> None:
     parser.add_argument("--binary", type=Path, required=True, help="the build to check, or to make the stored backup with")
     parser.add_argument("--out", type=Path, default=STORED, help="where the stored backup goes (default: %(default)s)")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, ended)
-    try:
-        if options.what == "make":
-            make(options.binary.resolve(), options.out)
-        else:
-            tell(check(options.binary.resolve()))
-    except (Problem, local.Problem) as problem:
-        print(f"error: {problem}", file=sys.stderr)
-        raise SystemExit(1) from None
+    if options.what == "make":
+        make(options.binary.resolve(), options.out)
+    else:
+        tell(check(options.binary.resolve()))
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -2,7 +2,7 @@
 
 import json
 
-from author import PASSWORD, Author
+from testkit.client import PASSWORD, Client
 
 from released import budgets, history, identities, prelude
 from released.history import DAY
@@ -14,49 +14,51 @@ PERIOD = "from=2026-03-14&to=2026-03-30"
 """Only closed days, because the seat time of the open day depends on the moment of the request."""
 
 
-def live(by: Author, day: int) -> None:
+def live(client: Client, day: int) -> None:
     """Adds to one day of the history."""
     if day == 0:
-        create_teams(by)
-        identities.make(by)
-        bind_seats(by)
+        create_teams(client)
+        identities.make(client)
+        bind_seats(client)
 
-    by.report("web@first", day + 1, 100 * (day + 1))
-    by.report("shop@first", day + 1, 10)
-    read_server(by, outside=day)
+    client.report("web@first", day + 1, 100 * (day + 1))
+    client.report("shop@first", day + 1, 10)
+    read_server(client, outside=day)
 
     if day in (0, len(history.DAYS) - 1):
-        audited = sum(is_refusal_audited(by) for _ in range(MAX_AUDITED_REPEATS + 3))
+        audited = sum(is_refusal_audited(client) for _ in range(MAX_AUDITED_REPEATS + 3))
         if audited != MAX_AUDITED_REPEATS:
-            by.surprises.append(f"{audited} repeated refusals are audit records")
+            client.failures.append(f"{audited} repeated refusals are audit records")
 
 
-def create_teams(by: Author) -> None:
+def create_teams(client: Client) -> None:
     """Creates pools with patterns and an owner, a user bound to a pattern, and a token that will expire."""
-    by.do(200, "PUT", "/api/v1/user-groups/web-team", {})
-    by.command(0, "pool", "create", "team-web", "--quota", "10KB", "--slave", "web@*", "--owner", "web-team")
-    by.command(0, "pool", "create", "team-shop", "--quota", "10KB", "--slave", "shop@*", "--slave", "web@shop-*")
-    by.do(201, "POST", "/api/v1/users", {"name": "web-agent", "password": PASSWORD, "roles": ["reporter"], "slave": "web@*"})
-    by.know("web-agent", PASSWORD)
+    client.call(200, "PUT", "/api/v1/user-groups/web-team", {})
+    client.command(0, "pool", "create", "team-web", "--quota", "10KB", "--slave", "web@*", "--owner", "web-team")
+    client.command(0, "pool", "create", "team-shop", "--quota", "10KB", "--slave", "shop@*", "--slave", "web@shop-*")
+    client.call(
+        201, "POST", "/api/v1/users", {"name": "web-agent", "password": PASSWORD, "roles": ["reporter"], "slave": "web@*"}
+    )
+    client.add_password("web-agent", PASSWORD)
 
-    token = by.do(201, "POST", "/api/v1/tokens", {"label": "expires", "ttl_ms": 2 * DAY, "restricted": True})
-    by.token("expired", token["token"])
-    by.do(200, "GET", "/api/v1/whoami", who="expired")
+    token = client.call(201, "POST", "/api/v1/tokens", {"label": "expires", "ttl_ms": 2 * DAY, "restricted": True})
+    client.add_token("expired", token["token"])
+    client.call(200, "GET", "/api/v1/whoami", who="expired")
 
 
-def bind_seats(by: Author) -> None:
+def bind_seats(client: Client) -> None:
     """Leaves two seats held of a bound type, and two of a type that is no longer bound."""
-    by.do(201, "POST", "/api/v1/users", {"name": "eda-agent", "password": PASSWORD, "roles": ["reporter"], "source": "eda"})
-    by.know("eda-agent", PASSWORD)
+    client.call(201, "POST", "/api/v1/users", {"name": "eda-agent", "password": PASSWORD, "roles": ["reporter"], "source": "eda"})
+    client.add_password("eda-agent", PASSWORD)
     for name in ("sim", "cad"):
-        by.do(200, "PUT", f"/api/v1/seats/{name}/binding", {"source": "eda", "feature": name, "spare": 1})
-        by.do(200, "PATCH", f"/api/v1/seats/{name}", {"lease_ms": 30 * DAY})
-        read_server(by, outside=0)
-        by.do(201, "POST", "/api/v1/sessions", {"type": name, "workers": 2, "client": "ci-1"}, "ann")
-    by.do(204, "DELETE", "/api/v1/seats/cad/binding")
+        client.call(200, "PUT", f"/api/v1/seats/{name}/binding", {"source": "eda", "feature": name, "spare": 1})
+        client.call(200, "PATCH", f"/api/v1/seats/{name}", {"lease_ms": 30 * DAY})
+        read_server(client, outside=0)
+        client.call(201, "POST", "/api/v1/sessions", {"type": name, "workers": 2, "client": "ci-1"}, "ann")
+    client.call(204, "DELETE", "/api/v1/seats/cad/binding")
 
 
-def read_server(by: Author, outside: int) -> None:
+def read_server(client: Client, outside: int) -> None:
     """Reports ten seats of each feature, of which the queue's job uses two."""
     meters = [{"name": name, "unit": "seats", "daily": False, "limit": 10, "used": 2 + outside} for name in ("sim", "cad")]
     reading = {
@@ -66,26 +68,26 @@ def read_server(by: Author, outside: int) -> None:
         "holders": {"interval_ms": 180_000, "hosts": {"sim": {"ci-1": 2}}},
         "verdict": {"messages": [{"severity": "WARN", "text": "1 of 3 servers is down", "needs_attention": True}]},
     }
-    by.do(204, "POST", "/api/v1/sources/eda/readings", reading, "eda-agent")
+    client.call(204, "POST", "/api/v1/sources/eda/readings", reading, "eda-agent")
 
 
-def is_refusal_audited(by: Author) -> bool:
+def is_refusal_audited(client: Client) -> bool:
     """Repeats a refused request. Returns false if it is stored as a bulk record (format 5)."""
-    last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
-    by.do(409, "POST", "/api/v1/sessions", {"type": "sim", "workers": 11}, "max")
-    return bool(by.do(200, "GET", f"/api/v1/journal?after={last}&actor=max&audit=true")["records"])
+    last = client.call(200, "GET", "/api/v1/cluster")["applied_seq"]
+    client.call(409, "POST", "/api/v1/sessions", {"type": "sim", "workers": 11}, "max")
+    return bool(client.call(200, "GET", f"/api/v1/journal?after={last}&actor=max&audit=true")["records"])
 
 
-def finish(by: Author) -> list[Question]:
+def finish(client: Client) -> list[Question]:
     """Adds what must still be fresh when the fixture is opened, and returns the requests to record."""
-    read_server(by, outside=4)
-    by.token("job", identities.sign_in_job(by, 200, "42"))
-    budgets.make(by)
+    read_server(client, outside=4)
+    client.add_token("job", identities.sign_in_job(client, 200, "42"))
+    budgets.make(client)
     # A token's use is recorded in the background once an hour, which must not happen while responses are compared.
     for who in ("monitoring", "person"):
-        by.do(200, "GET", "/api/v1/whoami", who=who)
+        client.call(200, "GET", "/api/v1/whoami", who=who)
     # The daily checkpoints have neither the job's login nor the counts of the open day.
-    prelude.write_checkpoint(by)
+    prelude.write_checkpoint(client)
 
     paths = [f"statement?{PERIOD}{more}" for more in ("", "&cost=1000.01", "&stack=renewed", "&type=sim&cost=70", "&format=csv")]
     paths += [f"renewals?{PERIOD}&within=365", f"renewals?{PERIOD}&format=csv", f"usage/totals?{PERIOD}&by=slave"]
@@ -99,32 +101,32 @@ def finish(by: Author) -> list[Question]:
     return [*requests, headroom]
 
 
-def check_patterns(expect: Expect, by: Author) -> None:
+def check_patterns(expect: Expect, client: Client) -> None:
     for slave, pool in (("web@new", "team-web"), ("web@shop-1", "team-shop"), ("shop@new", None)):
-        by.do(200, "POST", "/api/v1/usage", {"slave": slave, "sequence": 1, "rows": [{"bytes": 7}]}, "web-agent")
+        client.call(200, "POST", "/api/v1/usage", {"slave": slave, "sequence": 1, "rows": [{"bytes": 7}]}, "web-agent")
         if pool is None:
-            by.do(404, "GET", f"/api/v1/slaves/{slave}")
+            client.call(404, "GET", f"/api/v1/slaves/{slave}")
             continue
-        used = by.do(200, "GET", f"/api/v1/pools/{pool}")["slaves_used_bytes"]
+        used = client.call(200, "GET", f"/api/v1/pools/{pool}")["slaves_used_bytes"]
         expect(f"the bytes of {slave} in {pool}", 7, used.get(slave))
 
 
-def check_bindings(by: Author) -> None:
+def check_bindings(client: Client) -> None:
     # By the release's last reading, three of ten seats are free: two are held, four are outside, and one is spare.
-    by.do(409, "POST", "/api/v1/sessions", {"type": "sim", "workers": 4}, "job")
-    by.do(201, "POST", "/api/v1/sessions", {"type": "sim", "workers": 3}, "job")
+    client.call(409, "POST", "/api/v1/sessions", {"type": "sim", "workers": 4}, "job")
+    client.call(201, "POST", "/api/v1/sessions", {"type": "sim", "workers": 3}, "job")
 
-    read_server(by, outside=3)
-    by.do(201, "POST", "/api/v1/sessions", {"type": "sim"}, "job")
-    by.do(409, "POST", "/api/v1/sessions", {"type": "sim"}, "job")
-    by.do(403, "POST", "/api/v1/sources/daily/readings", {"kind": "splunk", "problem": "unauthorized"}, "eda-agent")
+    read_server(client, outside=3)
+    client.call(201, "POST", "/api/v1/sessions", {"type": "sim"}, "job")
+    client.call(409, "POST", "/api/v1/sessions", {"type": "sim"}, "job")
+    client.call(403, "POST", "/api/v1/sources/daily/readings", {"kind": "splunk", "problem": "unauthorized"}, "eda-agent")
 
 
-def check(expect: Expect, by: Author) -> None:
+def check(expect: Expect, client: Client) -> None:
     """Checks that the release's state still determines the outcome of new requests."""
-    expect("a refusal beyond the release's daily count is audited", False, is_refusal_audited(by))
-    check_patterns(expect, by)
-    check_bindings(by)
-    identities.check(expect, by)
-    budgets.check(expect, by)
-    expect("requests that depend on the state of rules 8", [], by.surprises)
+    expect("a refusal beyond the release's daily count is audited", False, is_refusal_audited(client))
+    check_patterns(expect, client)
+    check_bindings(client)
+    identities.check(expect, client)
+    budgets.check(expect, client)
+    expect("requests that depend on the state of rules 8", [], client.failures)

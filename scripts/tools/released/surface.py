@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from nodes import Problem, run
+from testkit.checks import Problem
+from testkit.process import run
 
 from released.compare import ABSENT, Difference, same
 
@@ -59,10 +60,10 @@ def entry(lines: list[str]) -> tuple[str, dict[str, Any]]:
 
 
 def help_of(binary: Path, words: tuple[str, ...]) -> str:
-    done = run(binary, [*words, "--help"])
-    if done.returncode != 0:
-        raise Problem(f"quartermaster {' '.join(words)} --help ended with {done.returncode}: {done.stderr}")
-    return done.stdout
+    result = run(binary, *words, "--help", check=False)
+    if result.returncode != 0:
+        raise Problem(f"quartermaster {' '.join(words)} --help ended with {result.returncode}: {result.stderr}")
+    return result.stdout
 
 
 def commands(binary: Path) -> dict[str, Any]:

@@ -5,20 +5,12 @@ step every node must have counted exactly what was acknowledged, and all must ag
 build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
 upgrade is finalized while a node is killed, and the released build must refuse to start.
 
-Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. Build them beside this checkout:
+Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files.
 
-    git worktree add ../0.1 f014c14
-    git worktree add ../0.2 35f2d7e
-    git worktree add ../0.3 7a7d9ae
-    git worktree add ../0.4 1158ab4
-    for old in ../0.[1234]; do (cd $old && scripts/cargo build --release); done
-    scripts/soak upgrade --old ../0.[1234]/target/release/quartermaster
-
-This build is QUARTERMASTER_BIN.
+Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
 
 import argparse
-import os
 import random
 import shutil
 import signal
@@ -32,7 +24,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from nodes import ROOT, Problem, is_at_least, local, run, say, script, version
+from testkit import ROOT
+from testkit.checks import Problem, expect, say, wait_until
+from testkit.legacy import local, script
+from testkit.node import current_binary, is_at_least, version
+from testkit.process import Daemon, run
+from testkit.tool import clean_own_environment, run_main
 
 from released import prepared
 
@@ -116,7 +113,7 @@ class Upgrade:
 
     def command(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Runs a command of the new build as the administrator."""
-        return run(self.new, [*words, *self.builder.client()])
+        return run(self.new, *words, *self.builder.client(), check=False)
 
     def named(self, node: Node) -> str:
         return f"{node['name']} ({'new' if node['start'][0] == str(self.new) else 'old'})"
@@ -134,9 +131,9 @@ class Upgrade:
         return cluster["leader"], cluster["term"]
 
     def transfer(self, node: Node) -> None:
-        done = self.command("cluster", "transfer", str(node["id"]))
-        if done.returncode or self.leadership(node)[0] != node["id"]:
-            raise Problem(f"{self.named(node)} does not take over: {done.stdout}{done.stderr}")
+        result = self.command("cluster", "transfer", str(node["id"]))
+        if result.returncode or self.leadership(node)[0] != node["id"]:
+            raise Problem(f"{self.named(node)} does not take over: {result.stdout}{result.stderr}")
 
     def hand_over(self, leader: Node, successor: Node) -> None:
         """A hand-over takes one term. It would take more if a message were lost and an election followed."""
@@ -187,11 +184,13 @@ class Upgrade:
         for member in self.members()[:-1]:
             if not member.get("version") or not member.get("newest_rules"):
                 raise Problem(f"a member's version or newest rules are not told: {member}")
-        done = self.command("cluster", "upgrade", "--finalize", "--yes")
+        result = self.command("cluster", "upgrade", "--finalize", "--yes")
         last = self.nodes[-1]["name"]
-        if done.returncode == 0 or last not in done.stdout + done.stderr:
-            raise Problem(f"finalizing with {last} on the old build ended with {done.returncode}: {done.stdout}{done.stderr}")
-        say(f"finalizing too early is refused: {done.stderr.strip()}")
+        if result.returncode == 0 or last not in result.stdout + result.stderr:
+            raise Problem(
+                f"finalizing with {last} on the old build ended with {result.returncode}: {result.stdout}{result.stderr}"
+            )
+        say(f"finalizing too early is refused: {result.stderr.strip()}")
 
     def members(self) -> list[dict[str, Any]]:
         """The cluster's members as a node of the new build sees them."""
@@ -204,23 +203,18 @@ class Upgrade:
         """Finalizes while a node is killed and comes back, again and again until it succeeds."""
         leader = demo.leader_of(self.cluster)
         killed = leader if victim == "leader" else next(node for node in self.nodes if node is not leader)
-        command = [str(self.new), "cluster", "upgrade", "--finalize", "--yes", *map(str, self.builder.client())]
-        first = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        command = [self.new, "cluster", "upgrade", "--finalize", "--yes", *self.builder.client()]
+        first = Daemon(*command, log=self.builder.folder / "finalize.log")
         time.sleep(random.uniform(0, 0.1))
         for pid in local.processes(killed):
             local.send(pid, signal.SIGKILL)
-        first.wait(FINALIZE_SECONDS)
+        first.process.wait(FINALIZE_SECONDS)
         local.reap()
         process = local.start(killed)
-        end, tries = time.monotonic() + FINALIZE_SECONDS, 1
-        while (done := self.command("cluster", "upgrade", "--finalize", "--yes")).returncode != 0:
-            if time.monotonic() > end:
-                raise Problem(f"not finalized within {FINALIZE_SECONDS} s: {done.stderr}")
-            tries += 1
-            time.sleep(0.5)
+        wait_until("the upgrade is finalized", lambda: run(*command), FINALIZE_SECONDS, interval=0.5, ignore=(Problem,))
         local.wait_ready(killed, process)
         who = f"{killed['name']}, {'the' if victim == 'leader' else 'a'} {victim},"
-        say(f"finalized while {who} was killed and came back; asked {tries + 1} times")
+        say(f"finalized while {who} was killed and came back")
 
     def rules(self) -> set[int]:
         """The rules that decide, by each node's own word."""
@@ -252,8 +246,8 @@ class Upgrade:
         """The journal, by comparing nodes and by computing it again from each directory."""
         checked = [self.command("journal", "verify")]
         local.stop_all(self.nodes)
-        checked += [run(self.new, ["journal", "verify", "--data-dir", node["data_dir"]]) for node in self.nodes]
-        wrong = [done.stderr for done in checked if done.returncode]
+        checked += [run(self.new, "journal", "verify", "--data-dir", node["data_dir"], check=False) for node in self.nodes]
+        wrong = [result.stderr for result in checked if result.returncode]
         if wrong:
             raise Problem(f"journal verify: {wrong}")
 
@@ -274,10 +268,10 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="scripts/soak upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("upgrade", nargs="?", help=argparse.SUPPRESS)
     parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
     parser.add_argument("--no-finalize", action="store_true", help="only replace nodes: all of it can be taken back")
     parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the released clusters form")
+    parser.add_argument("--victim", choices=VICTIMS, help="the node to kill while finalizing (default: one run for each)")
     return parser.parse_args()
 
 
@@ -286,7 +280,7 @@ def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: b
     folder = Path(tempfile.mkdtemp(prefix="quartermaster-upgrade-"))
     upgrade = None
     try:
-        upgrade = Upgrade(folder, old, Path(os.environ["QUARTERMASTER_BIN"]).resolve(), is_prepared)
+        upgrade = Upgrade(folder, old, current_binary(), is_prepared)
         upgrade.run(not options.no_finalize, victim)
         print(upgrade.clients.told())
         for wait, what in upgrade.clients.waits:
@@ -303,25 +297,20 @@ def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: b
 
 def main() -> None:
     options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if not all(old.is_file() for old in options.old) or "QUARTERMASTER_BIN" not in os.environ:
-        print("error: --old is no file, or QUARTERMASTER_BIN is not set: see --help", file=sys.stderr)
-        raise SystemExit(2)
-    try:
-        for old in map(Path.resolve, options.old):
-            for is_prepared in FORMED_BY[options.formed_by]:
-                if is_prepared and not is_at_least(old, (0, 3)):
-                    print(f"version {version(old)} has no prepared files", flush=True)
-                    continue
-                print(f"from version {version(old)}, formed by {'prepared files' if is_prepared else 'tickets'}", flush=True)
-                for victim in VICTIMS[:1] if options.no_finalize else VICTIMS:
-                    campaign(options, old, victim, is_prepared)
-    except (Problem, local.Problem) as problem:
-        print(f"error: {problem}", file=sys.stderr)
-        raise SystemExit(1) from None
-    except KeyboardInterrupt:
-        raise SystemExit(130) from None
+    clean_own_environment()
+    for old in options.old:
+        expect(old.is_file(), f"{old} is a file")
+
+    victims = [options.victim] if options.victim else list(VICTIMS)
+    for old in map(Path.resolve, options.old):
+        for is_prepared in FORMED_BY[options.formed_by]:
+            if is_prepared and not is_at_least(old, (0, 3)):
+                expect(options.formed_by == "both", f"version {version(old)} supports prepared files")
+                continue
+            print(f"from version {version(old)}, formed by {'prepared files' if is_prepared else 'tickets'}", flush=True)
+            for victim in victims[:1] if options.no_finalize else victims:
+                campaign(options, old, victim, is_prepared)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -5,15 +5,16 @@ import os
 import re
 import secrets
 import shutil
-import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from author import PASSWORD, Author
 from compat import parse_toml
-from nodes import Daemon, Problem, environment, local
+from testkit.checks import Problem, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.legacy import local
+from testkit.process import Daemon, run
 
 from released import prepared
 from released.history import DAY, SLAVES
@@ -73,68 +74,64 @@ Expect = Callable[[str, object, object], None]
 """Takes what is checked, the value that it should have, and the value that it has."""
 
 
-def command(by: Author, *arguments: object, folder: Path | None = None) -> str:
-    """Runs a command that succeeds, under the fixture's stored logins; its standard output."""
-    env = {**environment(by.clock), "XDG_CONFIG_HOME": str(by.home / FOLDER / "config")}
-    words = [str(by.node.binary), *map(str, arguments)]
-    done = subprocess.run(words, env=env, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
-    if done.returncode:
-        raise Problem(f"quartermaster {' '.join(words[1:4])} ended with {done.returncode}: {done.stdout}{done.stderr}")
-    return done.stdout
+def command(client: Client, *arguments: object, folder: Path | None = None) -> str:
+    """Runs a command with the fixture's saved logins, and returns its output. The command must succeed."""
+    env = {"XDG_CONFIG_HOME": client.home / FOLDER / "config"}
+    return run(client.node.binary, *arguments, clock=client.clock, env=env, cwd=folder).stdout
 
 
-def watcher(by: Author) -> Path:
+def watcher(client: Client) -> Path:
     """The folder of an agent that reads a license usage log, and the node itself as a source of each kind."""
-    folder = by.home / FOLDER / "watcher"
+    folder = client.home / FOLDER / "watcher"
     folder.mkdir(parents=True, exist_ok=True)
-    sources = [SOURCE.format(kind=kind, api=by.node.api) for kind in SOURCES]
-    settings = f'addr = ["{by.node.api}"]\n{WATCHER}{sources[0]}zone = "Europe/Berlin"\n{"".join(sources[1:])}'
+    sources = [SOURCE.format(kind=kind, api=client.node.api) for kind in SOURCES]
+    settings = f'addr = ["{client.node.api}"]\n{WATCHER}{sources[0]}zone = "Europe/Berlin"\n{"".join(sources[1:])}'
     (folder / "agent.toml").write_text(settings, encoding="utf-8")
     return folder
 
 
-def log_usage(by: Author, size: int) -> None:
+def log_usage(client: Client, size: int) -> None:
     """Appends a line for each indexer."""
-    now = by.clock.now()
+    now = client.clock.now()
     head = f"{now:%m-%d-%Y %H:%M:%S}.{now.microsecond // 1000:03} +0000 INFO  LicenseUsage - type=Usage"
-    with open(watcher(by) / "license_usage.log", "a", encoding="utf-8") as log:
+    with open(watcher(client) / "license_usage.log", "a", encoding="utf-8") as log:
         for indexer in INDEXERS:
             log.write(f'{head} s="/var/log/a.log" st="syslog" h="web" o="" idx="main" i="{indexer}" pool="auto" b={size}\n')
 
 
-def run_agent(by: Author) -> None:
-    command(by, "agent", "--config", "agent.toml", "--once", folder=watcher(by))
+def run_agent(client: Client) -> None:
+    command(client, "agent", "--config", "agent.toml", "--once", folder=watcher(client))
 
 
-def watch(by: Author, day: int) -> None:
+def watch(client: Client, day: int) -> None:
     """Readings of a source on each day, so that it has a history."""
     terms = {"id": "AB12", "label": "Example", "kind": "enterprise", "expires": "2026-04-20T10:00:00Z", "amount": 1000}
     meter = {"name": "stack enterprise", "unit": "bytes", "daily": True, "limit": 1000, "used": 900 + day}
-    reading = {"kind": "splunk", "day": f"{by.clock.now():%Y-%m-%d}", "meters": [meter]}
+    reading = {"kind": "splunk", "day": f"{client.clock.now():%Y-%m-%d}", "meters": [meter]}
     reading["licenses"] = [{**terms, "meter": "stack enterprise", "unit": "bytes"}]
-    by.do(204, "POST", "/api/v1/sources/daily/readings", reading)
+    client.call(204, "POST", "/api/v1/sources/daily/readings", reading)
     if day == 0:
         for name in ("failing", "forgotten"):
-            by.do(204, "POST", f"/api/v1/sources/{name}/readings", reading)
+            client.call(204, "POST", f"/api/v1/sources/{name}/readings", reading)
     if day == 1:
-        by.do(204, "POST", "/api/v1/sources/failing/readings", {"kind": "splunk", "problem": "unauthorized"})
-        by.do(204, "DELETE", "/api/v1/sources/forgotten")
-        by.do(404, "DELETE", "/api/v1/sources/forgotten")
+        client.call(204, "POST", "/api/v1/sources/failing/readings", {"kind": "splunk", "problem": "unauthorized"})
+        client.call(204, "DELETE", "/api/v1/sources/forgotten")
+        client.call(404, "DELETE", "/api/v1/sources/forgotten")
 
 
-def make(by: Author) -> list[Question]:
+def make(client: Client) -> list[Question]:
     """Uses each addition once; what can be asked about them."""
-    folder = by.home / FOLDER
-    by.do(201, "POST", "/api/v1/users", {"name": "watcher", "password": PASSWORD, "roles": ["reporter"]})
-    log_usage(by, 1)
-    run_agent(by)
-    conditions(by)
-    proofs(by, folder)
+    folder = client.home / FOLDER
+    client.call(201, "POST", "/api/v1/users", {"name": "watcher", "password": PASSWORD, "roles": ["reporter"]})
+    log_usage(client, 1)
+    run_agent(client)
+    conditions(client)
+    proofs(client, folder)
     (folder / "written.toml").write_text(CONFIG, encoding="utf-8")
-    by.command(0, "config", "apply", folder / "written.toml")
-    (folder / "exported.toml").write_text(by.command(0, "config", "export"), encoding="utf-8")
-    by.command(0, "cluster", "prepare", "n1", "--operator-dir", by.home / "operator", "--out-dir", folder / "renewal")
-    prepare_and_log_in(by, folder)
+    client.command(0, "config", "apply", folder / "written.toml")
+    (folder / "exported.toml").write_text(client.command(0, "config", "export"), encoding="utf-8")
+    client.command(0, "cluster", "prepare", "n1", "--operator-dir", client.home / "operator", "--out-dir", folder / "renewal")
+    prepare_and_log_in(client, folder)
     paths = ["sources", "sources?limit=2", "source-licenses", "sources/daily/days?from=2026-03-25&to=2026-03-31"]
     paths += [f"sources/{name}" for name in ("daily", "failing", "forgotten", *(f"{kind}-1" for kind in SOURCES))]
     paths += ["usage/top?by=slave&day=2026-03-30", "usage/top?by=sourcetype&pool=web", "usage/changes?pool=web&by=slave"]
@@ -142,95 +139,99 @@ def make(by: Author) -> list[Question]:
     return [question(f"/api/v1/{path}") for path in paths]
 
 
-def conditions(by: Author) -> None:
+def conditions(client: Client) -> None:
     """Conditional writes, and a slave that changes pools."""
-    etag = by.do(200, "GET", "/api/v1/pools/databases")["etag"]
-    by.do(200, "PATCH", "/api/v1/pools/databases", {"description": "edited once"}, if_match=etag)
-    by.do(412, "PATCH", "/api/v1/pools/databases", {"description": "edited twice"}, if_match=etag)
-    by.do(412, "PUT", "/api/v1/roles/keeper", {"rights": ["view"]}, if_none_match="*")
-    by.do(200, "POST", "/api/v1/pools/databases/slaves", {"slaves": [SLAVES[3]]})
+    etag = client.call(200, "GET", "/api/v1/pools/databases")["etag"]
+    client.call(200, "PATCH", "/api/v1/pools/databases", {"description": "edited once"}, if_match=etag)
+    client.call(412, "PATCH", "/api/v1/pools/databases", {"description": "edited twice"}, if_match=etag)
+    client.call(412, "PUT", "/api/v1/roles/keeper", {"rights": ["view"]}, if_none_match="*")
+    client.call(200, "POST", "/api/v1/pools/databases/slaves", {"slaves": [SLAVES[3]]})
 
 
-def proofs(by: Author, folder: Path) -> None:
+def proofs(client: Client, folder: Path) -> None:
     """A vendor's license in two issues, and the proofs of a seat that is held and of one that is borrowed."""
-    claims = {"id": CONTRACT, "label": "Solver", "sites": [by.command(0, "cluster", "site").strip()], "features": ["gpu"]}
+    claims = {"id": CONTRACT, "label": "Solver", "sites": [client.command(0, "cluster", "site").strip()], "features": ["gpu"]}
     claims |= {"grace": "4h", "borrow_for": "7d", "releases_until": "2026-12-31"}
     for issue in (1, 2):
-        by.install(201, f"solver-{issue}", {**claims, "issue": issue, "seats": [{"type": "solver", "count": 2 + issue}]})
-    by.do(200, "PATCH", "/api/v1/seats/solver", {"lease_ms": DAY, "borrow_seats": 1})
-    for client in ("live", "borrowed"):
-        by.command(0, "seat", "take", "solver", "--client", client)
-    by.command(0, "seat", "proof", "live", "--nonce", NONCE, "--out", folder / "live.proof")
-    by.command(0, "seat", "borrow", "borrowed", "--for", "48h")
-    by.command(0, "seat", "proof", "borrowed", "--out", folder / "borrowed.proof")
+        client.install(201, f"solver-{issue}", {**claims, "issue": issue, "seats": [{"type": "solver", "count": 2 + issue}]})
+    client.call(200, "PATCH", "/api/v1/seats/solver", {"lease_ms": DAY, "borrow_seats": 1})
+    for name in ("live", "borrowed"):
+        client.command(0, "seat", "take", "solver", "--client", name)
+    client.command(0, "seat", "proof", "live", "--nonce", NONCE, "--out", folder / "live.proof")
+    client.command(0, "seat", "borrow", "borrowed", "--for", "48h")
+    client.command(0, "seat", "proof", "borrowed", "--out", folder / "borrowed.proof")
 
 
-def builder(by: Author) -> Any:
+def builder(client: Client) -> Any:
     """For a second cluster, which forms from prepared files."""
-    made = local.Builder(by.home / FOLDER / "prepared", 3, False, str(by.node.binary), name="prepared", zone="Europe/Berlin")
-    made.admin["password"], made.env = PASSWORD, by.clock.environment
+    made = local.Builder(
+        client.home / FOLDER / "prepared", 3, False, str(client.node.binary), name="prepared", zone="Europe/Berlin"
+    )
+    made.admin["password"], made.env = PASSWORD, client.clock.environment
     return made
 
 
-def prepare_and_log_in(by: Author, folder: Path) -> None:
+def prepare_and_log_in(client: Client, folder: Path) -> None:
     """Files for a cluster whose nodes are empty; a context for it without a token, and one for the first with a token."""
-    second, ports = builder(by), local.free_ports(3)
+    second, ports = builder(client), local.free_ports(3)
     second.folder.mkdir()
     prepared.prepare(second, *ports[:2])
     prepared.form(second, *ports)
     try:
-        command(by, "login", *second.client())
-        command(by, "logout")
+        command(client, "login", *second.client())
+        command(client, "logout")
     finally:
         local.stop_all(second.nodes)
     for node in second.nodes:
         shutil.rmtree(node["data_dir"])
         os.remove(node["log_file"])
-    command(by, "login", "--addr", by.node.api, "--user", "admin", "--password-file", by.password_file)
-    used = [*ports[:2], int(by.node.api.rpartition(":")[2])]
+    command(client, "login", "--addr", client.node.api, "--user", "admin", "--password-file", client.password_file)
+    used = [*ports[:2], int(client.node.api.rpartition(":")[2])]
     (folder / "ports.json").write_text(json.dumps(used) + "\n", encoding="utf-8")
 
 
-def outage(by: Author) -> None:
+def outage(client: Client) -> None:
     """While the node is down: lines that wait in the agent's spool, and after a rotation some that it has not seen."""
-    folder = watcher(by)
-    log_usage(by, 10)
-    agent = Daemon([by.node.binary, "agent", "--config", "agent.toml"], by.home / "watcher.log", by.clock, folder)
+    folder = watcher(client)
+    log_usage(client, 10)
+    agent = Daemon(
+        client.node.binary, "agent", "--config", "agent.toml", log=client.home / "watcher.log", clock=client.clock, cwd=folder
+    )
     time.sleep(3)
     if agent.stop() != 0:
-        raise Problem(f"the agent did not stop well:\n{agent.last_words()}")
-    log_usage(by, 100)
+        raise Problem(f"the agent did not stop well:\n{agent.log_tail()}")
+    log_usage(client, 100)
     (folder / "license_usage.log").rename(folder / "license_usage.log.1")
     time.sleep(0.1)
-    log_usage(by, 1000)
+    log_usage(client, 1000)
 
 
-def check(expect: Expect, by: Author, fixtures: Path) -> None:
+def check(expect: Expect, client: Client, fixtures: Path) -> None:
     """Every file still does its job. The node has the release's rules, and nothing was changed yet."""
-    folder, ports = by.home / FOLDER, local.free_ports(3)
-    move_ports(folder, [*ports[:2], int(by.node.api.rpartition(":")[2])])
-    contexts = json.loads(command(by, "context", "list", "-o", "json"))["items"]
+    folder, ports = client.home / FOLDER, local.free_ports(3)
+    move_ports(folder, [*ports[:2], int(client.node.api.rpartition(":")[2])])
+    contexts = json.loads(command(client, "context", "list", "-o", "json"))["items"]
     expect("the stored contexts", ["prepared", "released"], sorted(context["name"] for context in contexts))
     for file in ("written.toml", "exported.toml"):
-        command(by, "config", "apply", folder / file, "--check")
-    check_proofs(expect, by, folder)
-    status = json.loads(command(by, "agent", "status", "--state-dir", folder / "watcher" / "state", "-o", "json"))
+        command(client, "config", "apply", folder / file, "--check")
+    check_proofs(expect, client, folder)
+    status = json.loads(command(client, "agent", "status", "--state-dir", folder / "watcher" / "state", "-o", "json"))
     expect("bytes in the spool of a usage log's agent", 10 * len(INDEXERS), status["pending_bytes"])
     for _ in range(2):
-        run_agent(by)
-        used = [by.do(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
+        run_agent(client)
+        used = [client.call(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
         expect("bytes of a license usage log", [1111] * len(INDEXERS), used)
-    stores_verdicts = by.do(200, "GET", "/api/v1/cluster")["rules"] >= 8
+    stores_verdicts = client.call(200, "GET", "/api/v1/cluster")["rules"] >= 8
     for kind in SOURCES:
-        source = by.do(200, "GET", f"/api/v1/sources/{kind}-1")
+        source = client.call(200, "GET", f"/api/v1/sources/{kind}-1")
         recorded = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
         before = next(one["answer"] for one in recorded if one["path"] == f"/api/v1/sources/{kind}-1")
         # The cluster reads itself and has slaves in violation, which earlier rules versions can only store as a problem.
         expected = ("violation" if kind == "splunk" and not stores_verdicts else None, True)
         expect(f"the source {kind}-1 is read again", expected, (source.get("problem"), source["tried_at"] > before["tried_at"]))
-    check_renewal(expect, by, folder / "renewal" / "n1.node")
-    check_forming(expect, by, ports)
-    expect("requests about the user's files", [], by.surprises)
+    check_renewal(expect, client, folder / "renewal" / "n1.node")
+    check_forming(expect, client, ports)
+    expect("requests about the user's files", [], client.failures)
 
 
 def move_ports(folder: Path, ports: list[int]) -> None:
@@ -242,44 +243,44 @@ def move_ports(folder: Path, ports: list[int]) -> None:
         file.write_text(text, encoding="utf-8")
 
 
-def check_proofs(expect: Expect, by: Author, folder: Path) -> None:
+def check_proofs(expect: Expect, client: Client, folder: Path) -> None:
     """The release's proofs are valid, and so are new ones for the seats that it gave out."""
-    program = ["--issuer", by.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", "solver", "-o", "json"]
+    program = ["--issuer", client.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", "solver", "-o", "json"]
     nonce = secrets.token_hex(16)
-    command(by, "seat", "proof", "live", "--nonce", nonce, "--out", folder / "new.proof")
+    command(client, "seat", "proof", "live", "--nonce", nonce, "--out", folder / "new.proof")
     cases = {"live": ["live", "--nonce", NONCE], "borrowed": ["borrowed"], "new": ["live", "--nonce", nonce]}
     for name, holder in cases.items():
-        verified = json.loads(command(by, "seat", "verify", folder / f"{name}.proof", *program, "--client", *holder))
+        verified = json.loads(command(client, "seat", "verify", folder / f"{name}.proof", *program, "--client", *holder))
         expect(f"the {name} proof", ("valid", ["gpu"]), (verified["verdict"], verified["features"]))
 
 
-def check_renewal(expect: Expect, by: Author, file: Path) -> None:
+def check_renewal(expect: Expect, client: Client, file: Path) -> None:
     """The node takes the certificates of a file that was prepared for it."""
 
     def certificates() -> set[str]:
-        return {path.read_text(encoding="utf-8") for path in (by.node.data / "identity").glob("*.pem")}
+        return {path.read_text(encoding="utf-8") for path in (client.node.data / "identity").glob("*.pem")}
 
     def texts(table: dict[str, Any]) -> set[str]:
         return {text for value in table.values() for text in (texts(value) if isinstance(value, dict) else [str(value)])}
 
     renewed = {text for text in texts(parse_toml(file.read_text(encoding="utf-8"))) if text.startswith("-----BEGIN")}
     expect("a renewal's file has new certificates", True, bool(renewed - certificates()))
-    by.node.stop()
-    settings, by.node.more = by.node.more, (*by.node.more, "--prepared", file)
-    by.node.start()
-    by.node.more = settings
-    local.wait_for("the node takes the renewed certificates", 20, lambda: (renewed <= certificates(), "it has others"))
+    client.node.stop()
+    settings, client.node.flags = client.node.flags, (*client.node.flags, "--prepared", file)
+    client.node.start()
+    client.node.flags = settings
+    wait_until("the node takes the renewed certificates", lambda: renewed <= certificates(), 20)
 
 
-def check_forming(expect: Expect, by: Author, ports: list[int]) -> None:
+def check_forming(expect: Expect, client: Client, ports: list[int]) -> None:
     """Empty nodes form a cluster from the release's files. Its context signs in, and its configuration applies."""
-    second = builder(by)
+    second = builder(client)
     prepared.form(second, *ports)
     try:
         context = ["--context", "prepared"]
-        command(by, "login", *context, "--password-file", by.password_file)
-        command(by, "config", "apply", by.home / FOLDER / "written.toml", *context)
-        pool = json.loads(command(by, "pool", "show", "configured", "-o", "json", *context))
+        command(client, "login", *context, "--password-file", client.password_file)
+        command(client, "config", "apply", client.home / FOLDER / "written.toml", *context)
+        pool = json.loads(command(client, "pool", "show", "configured", "-o", "json", *context))
         expect("a pool of the configuration file", (4 << 20, ["conf-1", "conf-2"]), (pool["quota_bytes"], pool["slaves"]))
         cluster = second.api(second.nodes[0]).get("cluster")
         newest = cluster["members"][0]["newest_rules"]

@@ -5,21 +5,24 @@ Debian's Prometheus evaluates the shipped rules, without their waiting times, on
 
 import argparse
 import contextlib
-import os
-import re
 import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import nodes
-from measure.sources import edit, free_address, running
-from nodes import ROOT, Problem, ask, basic, say
-from packages.load import expect
-from packages.stack import run, wait_for
+from measure.sources import edit
+from packages.debian import unpack_packages
+from testkit import ROOT
+from testkit.checks import Pending, expect, say, wait_until
+from testkit.clock import NOON_OFFSET_HOURS
+from testkit.cluster import start_cluster
+from testkit.node import current_binary, version
+from testkit.process import Daemon, run
+from testkit.tool import run_main, temp_dir
+from testkit.web import NoResponse, Routes, free_address, mock_server, request
 
-from sources.mocks import OFFSET, Routes, elastic, redis, serving, splunk, splunk_license, table
+from sources.mocks import elastic, redis, splunk, splunk_license, table
 
 SIX = ["master"] * 3 + ["data_hot ingest"] * 3
 FORBIDDEN = {f"/services/licenser/{route}": 403 for route in ["localpeer", "peers", "messages"]}
@@ -64,7 +67,7 @@ UNHEALTHY: dict[str, tuple[Routes, str | None]] = {
         "SourceInViolation",
     ),
     "splunk-orphan": (splunk(message=("orphan_peer", "WARN")), "SourceNeedsAttention"),
-    "splunk-wrong-zone": (splunk(offset=OFFSET + 1), "SourceNeedsAttention"),
+    "splunk-wrong-zone": (splunk(offset=NOON_OFFSET_HOURS + 1), "SourceNeedsAttention"),
     "splunk-expiring": (splunk(40, [splunk_license(expires=10)]), "SourceLicenseExpiresSoon"),
     "splunk-expired": (splunk(40, [splunk_license(expires=-3)], warnings=5), "SourceLicenseExpired"),
     "splunk-no-license": (splunk(0, []), "SourceUnlicensed"),
@@ -84,33 +87,28 @@ UNHEALTHY: dict[str, tuple[Routes, str | None]] = {
 ALL = HEALTHY | {name: routes for name, (routes, _) in UNHEALTHY.items()}
 
 
-class Node:
+class Site:
     """A temporary node, and the settings of an agent that reports all mocks to it."""
 
     def __init__(self, stack: contextlib.ExitStack, work: Path, binary: Path, mocks: str) -> None:
-        self.work, self.metrics, api = Path(tempfile.mkdtemp(dir=work)), free_address(), free_address()
-        self.url, log = f"http://{api}", self.work / "node.log"
-        stack.enter_context(running(log, f"{binary} serve --dev --listen {api} --metrics-listen {self.metrics}"))
-        wait_for("the node", lambda: [] if "password" in log.read_text(encoding="utf-8") else ["it has not started"])
-        [self.password] = re.findall(r"password (\w+)", log.read_text(encoding="utf-8"))
-        (self.work / "password").write_text(self.password, encoding="utf-8")
-        settings = f'state_dir = "agent"\naddr = ["{self.url}"]\nuser = "admin"\npassword_file = "password"\n'
+        self.work = Path(tempfile.mkdtemp(dir=work))
+        [self.node] = stack.enter_context(start_cluster(self.work, 1, binary=binary)).members
+        settings = f'state_dir = "agent"\naddr = ["{self.node.api}"]\ntoken_file = "token"\n'
         settings += "".join(table(name, name.split("-")[0], f"{mocks}/{name}") for name in ALL)
         (self.work / "agent.toml").write_text(settings, encoding="utf-8")
 
     def poll(self, agent: Path) -> dict[str, Any]:
         """Runs an agent once, and returns the sources by name."""
-        done = nodes.run(agent, ["agent", "--config", "agent.toml", "--once"], cwd=self.work)
-        listed = ask(self.url, "GET", "/api/v1/sources?all=true", headers={"Authorization": basic("admin", self.password)})
+        result = run(agent, "agent", "--config", "agent.toml", "--once", cwd=self.work, check=False)
+        listed = self.node.request("GET", "sources?all=true")
         sources = {one["name"]: one for one in listed.json()["items"]}
-        expect(sources.keys() == ALL.keys(), f"every source was reported: {done.stderr}")
+        expect(sources.keys() == ALL.keys(), f"every source was reported: {result.stderr}")
         return sources
 
 
 @contextlib.contextmanager
 def prometheus(work: Path, metrics: str) -> Iterator[str]:
-    run("env", "-C", work, "apt-get", "download", "prometheus")
-    run("dpkg-deb", "--extract", *work.glob("*.deb"), work / "debian")
+    unpack_packages(work / "debian", "prometheus")
     shutil.copytree(ROOT / "prometheus", work, dirs_exist_ok=True)
     edit(work / "alerts.rules.yml", (r"for: \w+", "for: 0s"), ("interval: 30s", "interval: 1s"))
     edit(
@@ -122,7 +120,7 @@ def prometheus(work: Path, metrics: str) -> Iterator[str]:
     address = free_address()
     # By default, Debian's build stores its data under /var/lib, where one run would see the series of another.
     flags = f"--config.file=prometheus.yml --storage.tsdb.path=data --web.listen-address={address}"
-    with running(work / "prometheus.log", f"debian/usr/bin/prometheus {flags}"):
+    with Daemon("debian/usr/bin/prometheus", *flags.split(), log=work / "prometheus.log", cwd=work):
         yield f"http://{address}"
 
 
@@ -131,23 +129,24 @@ def check_alerts(url: str) -> None:
     expected = {(name, alert) for name, (_, alert) in UNHEALTHY.items() if alert}
     matches = 0
 
-    def differences() -> list[str]:
+    def is_stable() -> bool | Pending:
         nonlocal matches
-        try:
-            alerts = ask(url, "GET", "/api/v1/alerts").json()["data"]["alerts"]
-        except (Problem, ValueError):
-            return ["Prometheus has not started"]
+        response = request(url, "GET", "/api/v1/alerts")
+        if response.status != 200:
+            return Pending(response.text)
+
+        alerts = response.json()["data"]["alerts"]
         found = [(one["labels"]["source"], one["labels"]["alertname"]) for one in alerts if "source" in one["labels"]]
         matches = matches + 1 if sorted(found) == sorted(expected) else 0
-        return (
-            [] if matches > 4 else [f"{len(found)} alerts; missing: {expected - {*found}}; unexpected: { ({*found} - expected) }"]
+        return matches > 4 or Pending(
+            f"{len(found)} alerts; missing: {expected - set(found)}; unexpected: {set(found) - expected}"
         )
 
-    wait_for("the alerts", differences)
+    wait_until("exactly the expected alerts fire", is_stable, 180, interval=2, ignore=(NoResponse,))
     say(f"{len(HEALTHY)} healthy sources raised no alert, and {len(expected)} faults raised one each")
 
 
-def check_transient_errors(node: Node, binary: Path, routes: Routes) -> None:
+def check_transient_errors(site: Site, binary: Path, routes: Routes) -> None:
     """Makes each route fail in turn, which must not change what the cluster believes about any source."""
 
     def beliefs(sources: dict[str, Any]) -> dict[str, Any]:
@@ -157,50 +156,50 @@ def check_transient_errors(node: Node, binary: Path, routes: Routes) -> None:
 
         return {name: belief(one) for name, one in sources.items()}
 
-    before, healthy = beliefs(node.poll(binary)), dict(routes)
+    before, healthy = beliefs(site.poll(binary)), dict(routes)
     paths = sorted({path for served in ALL.values() for path in served})
     for path in paths:
         routes.update({f"/{name}{path}": 503 for name in ALL if path in ALL[name]})
-        changed = [name for name, belief in beliefs(node.poll(binary)).items() if belief != before[name]]
+        changed = [name for name, belief in beliefs(site.poll(binary)).items() if belief != before[name]]
         expect(not changed, f"an error on {path} changes nothing: {changed}")
         routes.update(healthy)
     say(f"a 503 on each of {len(paths)} routes changed no license, meter or verdict")
 
 
 def check_release(stack: contextlib.ExitStack, work: Path, binary: Path, old: Path, mocks: str) -> None:
-    sources = Node(stack, work, old, mocks).poll(binary)
+    sources = Site(stack, work, old, mocks).poll(binary)
     expect(all(sources[name]["state"] == "ok" for name in HEALTHY), "healthy sources are ok on the old node")
     for name in ["splunk-locked", "splunk-no-license", "splunk-indexer", "redis-expired"]:
         expect(sources[name]["state"] != "ok", f"{name} is not ok on the old node")
     expect(sources["splunk-last-warning"]["meters"][0]["used"], "a reading with a verdict reaches the old node")
     expect(sources["elastic-estimate"]["meters"][1]["used"] is None, "the old node gets no estimate")
-    sources = Node(stack, work, binary, mocks).poll(old)
+    sources = Site(stack, work, binary, mocks).poll(old)
     failing = [name for name in HEALTHY if sources[name]["state"] != "ok"]
     expect(failing == ["elastic-serverless"], f"the old agent reads what it could read before: {failing}")
-    say(f"this version's agent and node work with those of {nodes.version(old)}")
+    say(f"this version's agent and node work with those of {version(old)}")
 
 
 def campaign(work: Path, binary: Path, old: Path | None) -> None:
     routes = {f"/{name}{path}": body for name, served in ALL.items() for path, body in served.items()}
     with contextlib.ExitStack() as stack:
-        mocks = stack.enter_context(serving(routes)).url
-        node = Node(stack, work, binary, mocks)
-        sources = node.poll(binary)
+        mocks = stack.enter_context(mock_server(routes)).url
+        site = Site(stack, work, binary, mocks)
+        sources = site.poll(binary)
         expect(all(sources[name]["state"] == "ok" for name in HEALTHY), "healthy sources are ok")
-        with prometheus(work, node.metrics) as url:
+        with prometheus(work, f"127.0.0.1:{site.node.metrics_port}") as url:
             check_alerts(url)
-        check_transient_errors(node, binary, routes)
+        check_transient_errors(site, binary, routes)
         if old:
             check_release(stack, work, binary, old.resolve(), mocks)
 
 
-if __name__ == "__main__":
+def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak source-alerts", description=__doc__)
-    parser.add_argument("kind", help=argparse.SUPPRESS)
     parser.add_argument("--old", type=Path, metavar="BINARY", help="also test with the agent and node of release 0.3")
     arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="quartermaster-source-alerts-") as folder:
-        try:
-            campaign(Path(folder), Path(os.environ["QUARTERMASTER_BIN"]).resolve(), arguments.old)
-        except Problem as problem:
-            raise SystemExit(f"error: {problem}") from None
+    with temp_dir() as work:
+        campaign(work, current_binary(), arguments.old)
+
+
+if __name__ == "__main__":
+    run_main(main)

@@ -9,21 +9,23 @@ import json
 import os
 import socket
 import ssl
-import subprocess
-import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from nodes import Problem, run, say
+from testkit.checks import Problem, say
+from testkit.node import current_binary
+from testkit.process import empty_home, run
+from testkit.tool import run_main, temp_dir
+from testkit.web import MockServer, Routes, mock_server
 
-from sources.mocks import Routes, Server, redis, serving, splunk, table
+from sources.mocks import redis, splunk, table
 
 TLS_VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
 RSA, ECDSA = "-newkey rsa:2048", "-newkey ec -pkeyopt ec_paramgen_curve:P-256"
 
 
-def openssl(words: str) -> bytes:
-    return subprocess.run(["openssl", *words.split()], capture_output=True, check=True).stdout
+def openssl(words: str) -> str:
+    return run("openssl", *words.split()).stdout
 
 
 def make_certificate(name: str, key: str, ca: str, host: str | None = None) -> None:
@@ -32,7 +34,7 @@ def make_certificate(name: str, key: str, ca: str, host: str | None = None) -> N
     Path("extensions").write_text(f"subjectAltName={host}", encoding="utf-8")
     signed = f"-in {name}.csr -CA {ca}.pem -CAkey {ca}.key -days 2 -out {name}.pem"
     openssl(f"x509 -req {signed} {'-extfile extensions' if host else ''}")
-    if not host and b"Version: 1" not in openssl(f"x509 -text -in {name}.pem"):
+    if not host and "Version: 1" not in openssl(f"x509 -text -in {name}.pem"):
         # OpenSSL 3.2 and later need this option.
         openssl(f"req -x509v1 -config /dev/null {signed}")
 
@@ -46,13 +48,14 @@ def make_certificates() -> None:
     make_certificate("misnamed", ECDSA, "ca", "DNS:elsewhere.example")
     make_certificate("foreign", ECDSA, "other-ca", "IP:127.0.0.1")
     # OpenSSL only loads a key whose public part matches the certificate, so the wrong key gets the right modulus.
-    right, wrong = (bytes.fromhex(openssl(f"rsa -modulus -noout -in {name}.key").decode()[8:]) for name in ["rsa", "stranger"])
-    Path("wrong.der").write_bytes(openssl("pkey -outform DER -in stranger.key").replace(wrong, right))
+    right, wrong = (bytes.fromhex(openssl(f"rsa -modulus -noout -in {name}.key")[8:]) for name in ["rsa", "stranger"])
+    openssl("pkey -outform DER -in stranger.key -out stranger.der")
+    Path("wrong.der").write_bytes(Path("stranger.der").read_bytes().replace(wrong, right))
     openssl("pkey -inform DER -in wrong.der -out wrong.key")
 
 
 def fingerprint(name: str) -> str:
-    return hashlib.sha256(openssl(f"x509 -outform DER -in {name}.pem")).hexdigest()
+    return hashlib.sha256(ssl.PEM_cert_to_DER_cert(Path(f"{name}.pem").read_text(encoding="utf-8"))).hexdigest()
 
 
 @dataclass
@@ -60,7 +63,7 @@ class Case:
     settings: str
     # A part of the error message, or None if the source must be read.
     error: str | None
-    untrusted: Server | None
+    untrusted: MockServer | None
 
 
 class Cases:
@@ -68,8 +71,8 @@ class Cases:
         self.stack = stack
         self.all: dict[str, Case] = {}
 
-    def plain(self, routes: Routes) -> Server:
-        return self.stack.enter_context(serving(routes))
+    def plain(self, routes: Routes) -> MockServer:
+        return self.stack.enter_context(mock_server(routes))
 
     def server(
         self,
@@ -80,7 +83,7 @@ class Cases:
         key: str | None = None,
         sends_ca: bool = True,
         wants_client: bool = False,
-    ) -> Server:
+    ) -> MockServer:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = context.maximum_version = version
         Path("chain.pem").write_bytes(Path(f"{name}.pem").read_bytes() + (Path("ca.pem").read_bytes() if sends_ca else b""))
@@ -88,20 +91,20 @@ class Cases:
         if wants_client:
             context.verify_mode = ssl.CERT_REQUIRED
             context.load_verify_locations("ca.pem")
-        return self.stack.enter_context(serving(routes or redis(), context))
+        return self.stack.enter_context(mock_server(routes or redis(), context))
 
     def add(
         self,
         name: str,
         url: str | list[str],
         error: str | None = None,
-        untrusted: Server | None = None,
+        untrusted: MockServer | None = None,
         kind: str = "redis",
         **more: object,
     ) -> None:
         self.all[name] = Case(table(name, kind, url, token_file="token", **more), error, untrusted)
 
-    def refuse(self, name: str, server: Server, error: str, **more: object) -> None:
+    def refuse(self, name: str, server: MockServer, error: str, **more: object) -> None:
         self.add(name, server.url, error, server, "redis", **more)
 
 
@@ -132,7 +135,7 @@ def add_certificates(cases: Cases) -> None:
 
 
 def add_redirects(cases: Cases) -> None:
-    def to(server: Server) -> Routes:
+    def to(server: MockServer) -> Routes:
         return {"/v1/license": f"{server.url}/v1/license"}
 
     pin = fingerprint("rsa")
@@ -179,29 +182,32 @@ def check(binary: Path) -> None:
         for add in [add_certificates, add_redirects, add_lists]:
             add(cases)
         Path("agent.toml").write_text("".join(case.settings for case in cases.all.values()), encoding="utf-8")
-        done = run(binary, ["source", "check", "--config", "agent.toml", "-o", "json"])
-    if not done.stdout:
-        raise Problem(done.stderr)
-    results = {one["name"]: one for one in json.loads(done.stdout)["items"]}
+        result = run(binary, "source", "check", "--config", "agent.toml", "-o", "json", check=False)
+    if not result.stdout:
+        raise Problem(result.stderr)
+    results = {one["name"]: one for one in json.loads(result.stdout)["items"]}
     wrong = []
     for name, case in cases.all.items():
         found = f"{results[name]['report'].get('problem')}: {results[name]['why']}"
         if case.error not in found if case.error else results[name]["state"] != "ok":
             wrong.append(f"{name}: expected {case.error or 'ok'}, found {found}")
-        if case.untrusted and case.untrusted.credentials:
+        if case.untrusted and case.untrusted.requests:
             wrong.append(f"{name}: a request was sent to a server that must not get one")
     if wrong:
         raise Problem("\n".join(wrong))
     say(f"{len(cases.all)} connections were accepted or refused as expected")
 
 
-if __name__ == "__main__":
-    program = Path(os.environ["QUARTERMASTER_BIN"]).resolve()
-    with tempfile.TemporaryDirectory(prefix="quartermaster-connections-") as folder:
+def main() -> None:
+    binary = current_binary()
+    with temp_dir() as folder:
         os.chdir(folder)
-        try:
-            check(program)
-        except Problem as problem:
-            raise SystemExit(f"error: {problem}") from None
+        check(binary)
+
     # A normal exit runs OpenSSL's cleanup, which corrupts the heap if one of the servers' threads is still running.
+    empty_home().cleanup()
     os._exit(0)
+
+
+if __name__ == "__main__":
+    run_main(main)

@@ -7,11 +7,8 @@ the agent and the script read the server every second, and a job of 8 seconds st
 
 import argparse
 import contextlib
-import os
 import random
-import signal
 import subprocess
-import tempfile
 import threading
 import time
 from collections import Counter
@@ -20,8 +17,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import Cluster, Member, done
-from nodes import Daemon, Problem, ended, environment, local, say
+from testkit.checks import Pending, Problem, say, wait_until
+from testkit.cluster import Cluster, Member, start_cluster
+from testkit.process import Daemon, run
+from testkit.tool import run_main, temp_dir
 
 from sources.flexnet_server import FEATURE, REFUSED, Server, write_scripts
 
@@ -76,7 +75,7 @@ class Trial:
         return [self.cluster.binary, "seat", "run", self.name, *login, *options, "--", *program]
 
     def run_job(self, job: Job) -> None:
-        daemon = Daemon(self.command(job), self.cluster.home / f"{self.name}.log", None)
+        daemon = Daemon(*self.command(job), log=self.cluster.home / f"{self.name}.log")
         while not self.stopping.is_set():
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self.exits.append(daemon.process.wait(1))
@@ -114,15 +113,16 @@ class Trial:
             f"{self.busy_share:.1%} of seats busy, {turned_away} of {tried} desktops refused"
         )
 
-    def problems(self) -> list[str]:
+    def problems(self, checks_shares: bool) -> list[str]:
         refused, failed = self.exits.count(REFUSED), Counter(code for code in self.exits if code not in (0, REFUSED))
         checks = [
             (not failed, f"jobs failed with these exit codes: {dict(failed)}"),
             (self.server.checkouts["build", False] == refused, "the server and the jobs disagree on the refusals"),
         ]
         if self.uses_queue:
+            checks.append((self.has_desktops or refused == 0, "a job was refused although only the queue uses the server"))
+        if self.uses_queue and checks_shares:
             checks += [
-                (self.has_desktops or refused == 0, "a job was refused although only the queue uses the server"),
                 (refused < MAX_REFUSED_SHARE * len(self.exits), f"{MAX_REFUSED_SHARE:.0%} of jobs or more were refused"),
                 (self.busy_share > MIN_BUSY_SHARE, f"at most {MIN_BUSY_SHARE:.0%} of seats were busy"),
             ]
@@ -135,7 +135,7 @@ def check_refusal(home: Path) -> None:
         for held, expected in ((SEATS - 1, 0), (SEATS, REFUSED)):
             server.holders["others"] = ("engineer", "desk", held)
             job = [str(home / "job"), str(server.port), "ci-0", "1", "0", "0"]
-            if subprocess.run(job, env=environment(None), check=False).returncode != expected:
+            if run(*job, check=False).returncode != expected:
                 raise Problem(f"the simulated server handled checkout {held + 1} incorrectly")
         server.shutdown()
 
@@ -146,27 +146,24 @@ def start_agent(cluster: Cluster[Member], trials: list[Trial]) -> Daemon:
         f"state_dir = '{home / 'agent'}'\naddr = {[member.api for member in cluster.members]}\ntoken_file = '{home / 'token'}'\n"
     )
     (home / "agent.toml").write_text(head + "".join(trial.source() for trial in trials), encoding="utf-8")
-    return Daemon([cluster.binary, "agent", "--config", home / "agent.toml"], home / "agent.log", None)
+    return Daemon(cluster.binary, "agent", "--config", home / "agent.toml", log=home / "agent.log")
 
 
 def kill_leader(cluster: Cluster[Member], is_due: Callable[[], bool]) -> None:
-    local.wait_for("a third of the jobs have ended", 1_800, lambda: (is_due(), "they are still running"))
-    leader = cluster.by_rank()[0]
+    wait_until("a third of the jobs have ended", is_due, 1_800)
+    leader = cluster.leader_first()[0]
     leader.kill()
     say(f"killed the leader, {leader.name}")
     time.sleep(10)
     leader.start()
 
 
-def soak(home: Path, binary: Path, count: int, seed: int) -> None:
+def soak(home: Path, count: int, seed: int, checks_shares: bool) -> None:
     write_scripts(home)
     check_refusal(home)
     rng = random.Random(seed)
     jobs = [new_job(rng) for _ in range(count)]
-    with contextlib.ExitStack() as stack:
-        cluster = Cluster(Member, binary, home)
-        stack.callback(cluster.close)
-        cluster.form(3)
+    with start_cluster(home) as cluster, contextlib.ExitStack() as stack:
         trials = [Trial(cluster, uses_queue, has_desktops) for has_desktops in (False, True) for uses_queue in (True, False)]
         queues = [trial for trial in trials if trial.uses_queue]
         for trial in trials:
@@ -176,9 +173,9 @@ def soak(home: Path, binary: Path, count: int, seed: int) -> None:
         stack.callback(start_agent(cluster, queues).stop)
         for trial in queues:
             binding = ["--source", trial.name, "--feature", FEATURE, "--spare", trial.spare]
-            done(cluster.members[0].command("seat", "bind", trial.name, *binding))
+            cluster.members[0].command("seat", "bind", trial.name, *binding)
             # The default lease at this speed. It frees a seat that could not be returned during the election.
-            done(cluster.members[0].command("seat", "rules", trial.name, "--lease", f"{LEASE_SECONDS}s"))
+            cluster.members[0].command("seat", "rules", trial.name, "--lease", f"{LEASE_SECONDS}s")
         say(f"running {count} jobs against each server, with seed {seed}")
         runs = [threading.Thread(target=trial.run, args=(jobs,)) for trial in trials]
         for thread in runs:
@@ -187,32 +184,32 @@ def soak(home: Path, binary: Path, count: int, seed: int) -> None:
         for thread in runs:
             thread.join()
         print("\n".join(trial.summary() for trial in trials))
-        problems = [problem for trial in trials for problem in trial.problems()]
+        problems = [problem for trial in trials for problem in trial.problems(checks_shares)]
         for trial in queues:
             lines = (home / f"{trial.name}.log").read_text(encoding="utf-8").splitlines()
             for line in [line for line in lines if "warning" in line or "error" in line][:5]:
                 say(f"{trial.name}: {line}")
-        leader = cluster.by_rank()[0]
-        local.wait_for(
+        leader = cluster.leader_first()[0]
+        wait_until(
             "no session is left",
+            lambda: not (left := leader.request("GET", "sessions")).json()["items"] or Pending(left.text),
             2 * LEASE_SECONDS,
-            lambda: (not (left := leader.ask("GET", "sessions")).json()["items"], left.text),
         )
         if problems:
             raise Problem("\n".join(problems))
 
 
-if __name__ == "__main__":
+def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak flexnet", description=__doc__)
-    parser.add_argument("kind", help=argparse.SUPPRESS)
     parser.add_argument("--jobs", type=int, default=500, help="number of jobs for each server (default: 500)")
     parser.add_argument("--seed", type=int, default=random.randrange(10_000), help="seed of the jobs and desktops")
+    parser.add_argument("--ignore-shares", action="store_true", help="accept any share of refused jobs and busy seats")
     options = parser.parse_args()
     if options.jobs < 3 * RUNNERS:
         parser.error(f"--jobs must be at least {3 * RUNNERS}")
-    signal.signal(signal.SIGTERM, ended)
-    with tempfile.TemporaryDirectory(prefix="quartermaster-flexnet-") as folder:
-        try:
-            soak(Path(folder), Path(os.environ["QUARTERMASTER_BIN"]).resolve(), options.jobs, options.seed)
-        except (Problem, local.Problem) as problem:
-            raise SystemExit(f"error: {problem}") from None
+    with temp_dir() as home:
+        soak(home, options.jobs, options.seed, not options.ignore_shares)
+
+
+if __name__ == "__main__":
+    run_main(main)

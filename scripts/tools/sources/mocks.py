@@ -1,67 +1,17 @@
 """Mock license servers with synthetic data. docs/sources.md lists the recordings that their fields were compared with."""
 
-import contextlib
 import json
-import ssl
-import threading
 import time
-from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+
+from testkit.clock import NOON_OFFSET_HOURS, NOON_ZONE
+from testkit.web import Routes
 
 GIB, DAY = 1 << 30, 86_400
 NOW = int(time.time())
-# It is noon in this zone, so daily counters are read whenever the test runs.
-OFFSET = 12 - NOW // 3_600 % 24
-ZONE = f"Etc/GMT{-OFFSET:+}"
 
 Json = dict[str, Any]
-# Maps a path to a JSON body, to an error status, or to the URL that it redirects to.
-Routes = dict[str, Any]
-
-
-class Server(ThreadingHTTPServer):
-    """Serves routes on loopback, and keeps the Authorization header of every request."""
-
-    request_queue_size = 200
-
-    def __init__(self, routes: Routes) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.routes = routes
-        self.credentials: list[str | None] = []
-        self.url = f"http://127.0.0.1:{self.server_port}"
-
-    def handle_error(self, *_: object) -> None:
-        """Failed handshakes are expected."""
-
-
-class Handler(BaseHTTPRequestHandler):
-    server: Server
-
-    def do_GET(self) -> None:
-        self.server.credentials.append(self.headers["Authorization"])
-        found = self.server.routes.get(self.path.split("?")[0], 404)
-        body = json.dumps({} if isinstance(found, int | str) else found).encode()
-        self.send_response(found if isinstance(found, int) else 307 if isinstance(found, str) else 200)
-        if isinstance(found, str):
-            self.send_header("Location", found)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-@contextlib.contextmanager
-def serving(routes: Routes, tls: ssl.SSLContext | None = None) -> Iterator[Server]:
-    with Server(routes) as server:
-        if tls:
-            server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-            server.url = server.url.replace("http:", "https:")
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield server
 
 
 def splunk_license(gib: float = 100, starts: int = -100, expires: int = 265, **more: Any) -> Json:
@@ -91,7 +41,7 @@ def splunk(
     search: str = "ENABLED",
     manager: str = "self",
     message: tuple[str, str] | None = None,
-    offset: int = OFFSET,
+    offset: int = NOON_OFFSET_HOURS,
     version: int = 10,
 ) -> Routes:
     """Returns a license manager with one stack and its automatic pool. `message` is a category and a severity."""
@@ -169,5 +119,5 @@ def redis(shards: int = 4, *, version: int = 7, expires: int = 265) -> Routes:
 
 def table(name: str, kind: str, url: str | list[str], **more: object) -> str:
     """Returns a [[source]] table for an agent's settings."""
-    settings = {"name": name, "kind": kind, "url": url, "zone": ZONE} | more
+    settings = {"name": name, "kind": kind, "url": url, "zone": NOON_ZONE} | more
     return "[[source]]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())

@@ -1,0 +1,16 @@
+"""The test kit of scripts/tools.
+
+checks   `expect`, `wait_until` and `skip`
+process  `run` and `Daemon`, which start programs in a clean environment
+web      `request` and `mock_server`
+clock    fake clocks and time zones
+node     a single `quartermaster serve`
+cluster  `start_cluster`
+client   a client that collects unexpected responses instead of stopping at the first
+tool     `run_main` and `temp_dir`, for a tool's entry point
+legacy   access to the untyped modules in scripts/py
+"""
+
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]

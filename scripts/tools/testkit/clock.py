@@ -1,0 +1,47 @@
+"""Fake clocks and time zones, which make tests independent of the time of day."""
+
+import time
+from datetime import datetime
+from pathlib import Path
+
+from compat import UTC
+
+from testkit.checks import Problem
+
+CLOCK_FORMAT = "%Y-%m-%d %H:%M:%S"
+# It is about noon in this zone, so a license day does not end during a test.
+NOON_OFFSET_HOURS = 12 - time.gmtime().tm_hour
+NOON_ZONE = f"Etc/GMT{-NOON_OFFSET_HOURS:+d}"
+
+
+def parse_clock(text: str) -> datetime:
+    """Parses a UTC time in `CLOCK_FORMAT`."""
+    return datetime.strptime(text.strip(), CLOCK_FORMAT).replace(tzinfo=UTC)
+
+
+class Clock:
+    """A wall clock that processes read from a file through libfaketime. Their monotonic clocks are not affected."""
+
+    def __init__(self, file: Path, now: datetime) -> None:
+        libraries = sorted(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+        if not libraries:
+            raise Problem("libfaketime is missing: apt-get install --no-install-recommends libfaketime")
+
+        self.file = file
+        self.set(now)
+        self.environment = {
+            "LD_PRELOAD": str(libraries[0]),
+            "FAKETIME_TIMESTAMP_FILE": str(file),
+            "FAKETIME_CACHE_DURATION": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+
+    def set(self, now: datetime) -> None:
+        """Sets the time. Running processes notice the change within two seconds."""
+        self.offset = round(now.timestamp() - time.time())
+        temporary = self.file.with_suffix(".new")
+        temporary.write_text(f"{self.offset:+d}\n", encoding="utf-8")
+        temporary.replace(self.file)
+
+    def now(self) -> datetime:
+        return datetime.fromtimestamp(time.time() + self.offset, UTC)

@@ -1,0 +1,189 @@
+"""A cluster of real nodes on loopback."""
+
+import contextlib
+import itertools
+import subprocess
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, Generic, TypeVar
+
+from testkit.checks import TIMEOUT_SECONDS, Pending, wait_until
+from testkit.client import PASSWORD, Client
+from testkit.clock import NOON_ZONE, Clock
+from testkit.legacy import local
+from testkit.node import Node, current_binary
+from testkit.process import run
+from testkit.web import Response, basic_auth, request
+
+LARGE_LICENSE = {"label": "Large", "quota": "10TB"}
+
+
+class Member(Node):
+    """A node of a cluster. Its methods act as the administrator, and take paths below /api/v1."""
+
+    def __init__(self, cluster: "Cluster[Any]", number: int) -> None:
+        self.cluster = cluster
+        self.id = number
+        self.name = f"n{number}"
+        data = cluster.home / self.name
+        ca = cluster.ca if cluster.uses_tls else None
+        super().__init__(cluster.binary, data, data.with_suffix(".log"), cluster.clock, cluster.flags, ca)
+
+    def setup_flags(self) -> list[object]:
+        """Returns the flags that describe this node to `cluster init`, `cluster join` and `cluster restore`."""
+        return ["--data-dir", self.data, "--peer", self.peer, "--api", self.api, "--node-name", self.name]
+
+    def request(self, method: str, path: str, body: object = None) -> Response:
+        return request(self.api, method, f"/api/v1/{path}", body, self.cluster.headers(), tls=self.tls())
+
+    def connect(self) -> Any:
+        """Returns a `local.Api`, which keeps its connection open, and raises `local.Refused` unless a request succeeds."""
+        return local.Api(self.api, self.ca, self.cluster.token, timeout=2 * TIMEOUT_SECONDS)
+
+    def write(self, rows: Iterable[object] = ({"bytes": 1},)) -> int:
+        """Sends a new usage report, and returns the status of the response."""
+        report = {"slave": self.name, "sequence": next(self.cluster.sequences), "rows": [*rows]}
+        return self.request("POST", "usage", report).status
+
+    def command(self, *arguments: object, then: Iterable["Member"] = (), check: bool = True) -> subprocess.CompletedProcess[str]:
+        """Runs a command that tries this node first, and then the others."""
+        addresses = ",".join(member.api for member in (self, *then))
+        login = ["--addr", addresses, "--token-file", self.cluster.token_file, *self.ca_flags()]
+        return run(self.binary, *arguments, *login, clock=self.clock, check=check)
+
+
+M = TypeVar("M", bound=Member)
+
+
+class Cluster(Generic[M]):
+    """Use `start_cluster`, unless the test needs its own type of member."""
+
+    def __init__(
+        self,
+        member_type: type[M],
+        binary: Path,
+        home: Path,
+        flags: Iterable[object] = (),
+        clock: Clock | None = None,
+        uses_tls: bool = False,
+    ) -> None:
+        self.member_type = member_type
+        self.binary = binary
+        self.home = home
+        self.flags = tuple(flags)
+        self.clock = clock
+        self.uses_tls = uses_tls
+
+        self.zone = "UTC" if clock else NOON_ZONE
+        self.ca = home / "operator" / "ca.pem"
+        self.operator_flags = ["--operator-dir", self.ca.parent, "--host", "127.0.0.1", "--host", "localhost"]
+        self.password_file = home / "admin.password"
+        self.token_file = home / "token"
+        self.token = ""
+        self.members: list[M] = []
+        self.sequences = itertools.count(1)
+
+        home.mkdir(exist_ok=True)
+        local.write_secret(self.password_file, PASSWORD)
+
+    def form(self, size: int) -> None:
+        first = self.new_member()
+        settings = ["--name", "test", "--zone", self.zone, "--admin-password-file", self.password_file]
+        run(self.binary, "cluster", "init", *first.setup_flags(), *self.operator_flags, *settings, clock=self.clock)
+        first.start()
+        self.sign_in()
+
+        for _ in range(size - 1):
+            self.add_voter()
+
+    def new_member(self) -> M:
+        """Allocates the name and ports of another node, without starting it."""
+        self.members.append(self.member_type(self, len(self.members) + 1))
+        return self.members[-1]
+
+    def add_learner(self, seconds: float = TIMEOUT_SECONDS) -> M:
+        member = self.new_member()
+        ticket = self.home / f"{member.name}.ticket"
+        self.command("cluster", "ticket", *self.operator_flags, "--out", ticket)
+        run(self.binary, "cluster", "join", *member.setup_flags(), "--ticket", ticket, clock=self.clock)
+        member.start(seconds)
+        return member
+
+    def add_voter(self, seconds: float = TIMEOUT_SECONDS) -> M:
+        member = self.add_learner(seconds)
+        self.command("cluster", "promote", member.id)
+        return member
+
+    def sign_in(self) -> None:
+        """Creates a token that does not expire, so that tests can move the clock."""
+
+        def new_token() -> str | Pending:
+            response = self.members[0].request("POST", "tokens", {"label": "tests"})
+            return response.json().get("token") or Pending(response.text)
+
+        self.token = wait_until("a token is issued", new_token)
+        local.write_secret(self.token_file, self.token)
+
+    def headers(self) -> dict[str, str]:
+        return {"Authorization": f"Bearer {self.token}" if self.token else basic_auth("admin", PASSWORD)}
+
+    def command(self, *arguments: object) -> str:
+        """Runs a command as the administrator, and returns its output. The command must succeed."""
+        first, *others = self.running()
+        return first.command(*arguments, then=others).stdout
+
+    def client(self) -> Client:
+        """Returns a client of the first node, which can act as `admin`, or as `browser` with the console's cookie."""
+        client = Client(self.members[0], self.home)
+        client.add_token("admin", self.token)
+        client.credentials["browser"] = {"Cookie": f"qm={self.token}"}
+        return client
+
+    def install_licenses(self, *licenses: dict[str, Any]) -> None:
+        """Creates and trusts the key issuer/first.pem if necessary, and installs a license for each set of claims."""
+        client = self.client()
+        if not (self.home / "issuer").exists():
+            client.call(201, "POST", "/api/v1/keys", {"public_key": client.new_issuer("first"), "label": "tests"})
+        for claims in licenses:
+            client.install(201, "installed", claims)
+        client.check()
+
+    def running(self) -> list[M]:
+        return [member for member in self.members if member.daemon]
+
+    def leader_first(self) -> list[M]:
+        """Returns all members, starting with the leader."""
+        node = self.running()[0]
+        leader = wait_until("there is a leader", lambda: node.request("GET", "cluster?consistency=stale").json().get("leader"))
+        return sorted(self.members, key=lambda member: member.id != leader)
+
+    def start_all(self) -> None:
+        """Starts the members that are down, and waits until all are ready."""
+        for member in self.members:
+            if not member.daemon:
+                member.spawn()
+        for member in self.members:
+            member.wait_until_ready()
+
+    def close(self) -> None:
+        for member in self.members:
+            member.kill()
+
+
+@contextlib.contextmanager
+def start_cluster(
+    home: Path,
+    size: int = 3,
+    *,
+    binary: Path | None = None,
+    flags: Iterable[object] = (),
+    clock: Clock | None = None,
+    tls: bool = False,
+) -> Iterator[Cluster[Member]]:
+    """Runs a cluster of `size` voters in the directory `home`. `flags` are passed to `serve`.
+
+    A cluster with a fake clock uses UTC. Any other uses a time zone in which it is about noon.
+    """
+    with contextlib.closing(Cluster(Member, binary or current_binary(), home, flags, clock, tls)) as cluster:
+        cluster.form(size)
+        yield cluster

@@ -1,0 +1,109 @@
+"""A real node on loopback, and the binary that it runs."""
+
+import os
+import ssl
+from collections.abc import Iterable
+from pathlib import Path
+
+from testkit.checks import TIMEOUT_SECONDS, Pending, Problem, wait_until
+from testkit.clock import Clock
+from testkit.legacy import local
+from testkit.process import Daemon, run
+from testkit.web import NoResponse, request
+
+# These flags keep a busy machine from causing elections that the test did not ask for.
+SLOW_ELECTIONS = ("--heartbeat-ms", 150, "--election-min-ms", 1000, "--election-max-ms", 2000)
+
+
+def current_binary() -> Path:
+    """Returns the binary under test."""
+    if not os.environ.get("QUARTERMASTER_BIN"):
+        raise Problem("QUARTERMASTER_BIN is not set")
+    return Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+
+
+def version(binary: Path) -> str:
+    return run(binary, "--version").stdout.split()[1]
+
+
+def is_at_least(binary: Path, release: tuple[int, int]) -> bool:
+    return tuple(map(int, version(binary).split(".")[:2])) >= release
+
+
+def is_first_release(binary: Path) -> bool:
+    return version(binary) == "0.1.0"
+
+
+class Node:
+    """Serves an existing data directory on free ports. The API uses TLS if `ca` is given, and plain HTTP otherwise."""
+
+    def __init__(
+        self, binary: Path, data: Path, log: Path, clock: Clock | None, flags: Iterable[object] = (), ca: Path | None = None
+    ) -> None:
+        self.binary = binary
+        self.data = data
+        self.log = log
+        self.clock = clock
+        self.flags = tuple(flags)
+        self.ca = ca
+        # A command that the node runs under, such as `env` or `valgrind` with their arguments.
+        self.wrapper: list[object] = []
+        self.daemon: Daemon | None = None
+
+        self.api_port, self.peer_port, self.metrics_port = local.free_ports(3)
+        self.api = f"{'https' if ca else 'http'}://127.0.0.1:{self.api_port}"
+        self.peer = f"127.0.0.1:{self.peer_port}"
+        self.metrics = f"http://127.0.0.1:{self.metrics_port}"
+
+    def tls(self) -> ssl.SSLContext | None:
+        return ssl.create_default_context(cafile=self.ca) if self.ca else None
+
+    def ca_flags(self) -> list[object]:
+        return ["--ca", self.ca] if self.ca else []
+
+    def command_line(self) -> list[object]:
+        ports = {"--listen": self.api_port, "--peer-listen": self.peer_port, "--metrics-listen": self.metrics_port}
+        listen = [f"{flag}=127.0.0.1:{port}" for flag, port in ports.items()]
+        if not self.ca:
+            listen.append("--plain-http")
+        return [*self.wrapper, self.binary, "serve", "--data-dir", self.data, *listen, *self.flags]
+
+    def spawn(self) -> None:
+        """Starts the node without waiting for it."""
+        self.daemon = Daemon(*self.command_line(), log=self.log, clock=self.clock)
+
+    def start(self, seconds: float = TIMEOUT_SECONDS) -> None:
+        self.spawn()
+        self.wait_until_ready(seconds)
+
+    def readiness(self) -> bool | Pending:
+        """Returns true, or the reason why the node is not ready. Fails if its process has exited."""
+        if self.daemon:
+            self.daemon.expect_running()
+        try:
+            response = request(self.metrics, "GET", "/readyz?verbose")
+        except NoResponse as error:
+            return Pending(error)
+        return response.status == 200 or Pending(response.text)
+
+    def is_ready(self) -> bool:
+        return self.readiness() is True
+
+    def wait_until_ready(self, seconds: float = TIMEOUT_SECONDS) -> None:
+        wait_until(f"{self.data.name} is ready", self.readiness, seconds)
+
+    def peak_megabytes(self) -> int:
+        assert self.daemon
+        status = Path(f"/proc/{self.daemon.process.pid}/status").read_text(encoding="utf-8")
+        return int(status.split("VmHWM:")[1].split()[0]) >> 10
+
+    def stop(self) -> int:
+        """Stops the node and returns its exit code, or 0 if it was not running."""
+        code = self.daemon.stop() if self.daemon else 0
+        self.daemon = None
+        return code
+
+    def kill(self) -> None:
+        if self.daemon:
+            self.daemon.kill()
+        self.daemon = None
