@@ -77,7 +77,7 @@ async fn identities(client: &Client, anonymous: &Client) -> Result<(), Box<dyn E
 
     assert!(client.check_oidc(None).await?.providers.is_empty());
     let rejected = anonymous.login_with_id_token(&types::IdTokenRequest::new("invalid")).await;
-    assert!(rejected.expect_err("the token is invalid").is_denied());
+    assert!(rejected.is_err_and(|error| error.is_denied()));
 
     let job = anonymous.clone().with_id_token(IdToken::new(Secret::new("invalid")).with_user(Some(NAME.to_owned())))?;
     assert!(job.whoami().await.expect_err("the token is invalid").is_denied());
