@@ -7,8 +7,8 @@ use quartermaster::agent::flexnet::{parse, parse_expiries};
 use quartermaster_fuzz::seed;
 
 const SEEDS: [&[u8]; 2] = [
-    include_bytes!("../../tests/processes/status_samples/lmstat.txt"),
-    include_bytes!("../../tests/processes/status_samples/lmstat-i.txt"),
+    include_bytes!("../../crates/agent/src/tests/status_samples/lmstat.txt"),
+    include_bytes!("../../crates/agent/src/tests/status_samples/lmstat-i.txt"),
 ];
 
 fuzz_target!(init: seed(SEEDS.map(<[u8]>::to_vec)), |bytes: &[u8]| {

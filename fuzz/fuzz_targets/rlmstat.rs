@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use quartermaster::agent::rlm::parse;
 use quartermaster_fuzz::seed;
 
-const SEED: &[u8] = include_bytes!("../../tests/processes/status_samples/rlmstat.txt");
+const SEED: &[u8] = include_bytes!("../../crates/agent/src/tests/status_samples/rlmstat.txt");
 
 fuzz_target!(init: seed([SEED.to_vec()]), |bytes: &[u8]| {
     let text = String::from_utf8_lossy(bytes);

@@ -6,21 +6,21 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quartermaster_testkit::{Response, exchange, exchange_raw, lint_metrics, parse_response};
 use serde_json::{Value, json};
 
-use super::harness::Cluster;
-use super::wire::{Answer, exchange, parse, raw};
+use crate::harness::Cluster;
 
 /// A slow client is cut off after header or body deadline (10 and 30 seconds), with some time for a busy machine.
 const CUT_OFF: Duration = Duration::from_secs(50);
 
-fn expect_4xx(answer: &Answer, what: &str) {
-    assert!((400..500).contains(&answer.status), "{what}: {answer:?}");
-    let error = answer.json()["error"].clone();
+fn expect_4xx(response: &Response, what: &str) {
+    assert!((400..500).contains(&response.status), "{what}: {response:?}");
+    let error = response.json()["error"].clone();
     for field in ["code", "message"] {
-        assert!(error[field].as_str().is_some_and(|text| !text.is_empty()), "{what}: no {field}: {answer:?}");
+        assert!(error[field].as_str().is_some_and(|text| !text.is_empty()), "{what}: no {field}: {response:?}");
     }
-    assert!(!answer.head.to_ascii_lowercase().contains("text/plain"), "{what}: {}", answer.head);
+    assert!(!response.head.to_ascii_lowercase().contains("text/plain"), "{what}: {}", response.head);
 }
 
 fn bodies() -> Vec<(&'static str, Vec<u8>)> {
@@ -68,8 +68,8 @@ fn malformed_bodies_get_a_4xx_api_error_on_every_write() {
                 continue;
             }
             let what = format!("{method} {path} with {what}");
-            match cluster.ask(0, &method, &path, &body) {
-                Ok(answer) => expect_4xx(&answer, &what),
+            match cluster.request(0, &method, &path, &body) {
+                Ok(response) => expect_4xx(&response, &what),
                 // the node may close the connection when a body is far beyond the limit
                 Err(error) => assert!(body.len() > 1 << 20, "{what}: {error}"),
             }
@@ -107,13 +107,13 @@ fn without_credentials_every_route_but_the_public_ones_answers_401() {
     let mut open = Vec::new();
     for (method, path) in routes(&cluster) {
         for headers in ["", "Authorization: Bearer nonsense\r\n", "Authorization: Basic bm9ib2R5OnNlY3JldA==\r\n"] {
-            let answer = exchange(to, &method, &path, headers, b"").expect("an answer");
-            if answer.status == 401 {
-                expect_4xx(&answer, &path);
-                assert!(answer.header("www-authenticate").is_some(), "{method} {path}: {}", answer.head);
-            } else if !(headers.contains("Basic") && answer.status == 429) {
+            let response = exchange(to, &method, &path, headers, b"").expect("a response");
+            if response.status == 401 {
+                expect_4xx(&response, &path);
+                assert!(response.header("www-authenticate").is_some(), "{method} {path}: {}", response.head);
+            } else if !(headers.contains("Basic") && response.status == 429) {
                 // 429: who guesses too often is locked out
-                open.push(format!("{method} {path}: {answer:?}"));
+                open.push(format!("{method} {path}: {response:?}"));
             }
         }
     }
@@ -124,9 +124,9 @@ fn without_credentials_every_route_but_the_public_ones_answers_401() {
         "open to everybody: {open:?}"
     );
     for path in ["/livez", "/readyz"] {
-        assert_eq!(exchange(to, "GET", path, "", b"").expect("an answer").status, 200, "{path}");
+        assert_eq!(exchange(to, "GET", path, "", b"").expect("a response").status, 200, "{path}");
     }
-    let metrics = exchange(to, "GET", "/metrics", "", b"").expect("an answer");
+    let metrics = exchange(to, "GET", "/metrics", "", b"").expect("a response");
     assert!(matches!(metrics.status, 401 | 404), "metrics on the API port without credentials: {metrics:?}");
 }
 
@@ -179,10 +179,12 @@ fn malformed_requests_get_a_4xx_or_a_timely_close() {
         ),
     ];
     for (what, request) in table {
-        let answer = raw(to, &request, Duration::from_secs(20));
-        let Ok(bytes) = answer else { continue };
-        if let Some(answer) = parse(&bytes) {
-            assert!((400..500).contains(&answer.status), "{what}: {answer:?}");
+        let bytes = exchange_raw(to, &request).unwrap_or_else(|error| {
+            assert_ne!(error.kind(), std::io::ErrorKind::TimedOut, "{what}");
+            Vec::new()
+        });
+        if let Some(response) = parse_response(&bytes) {
+            assert!((400..500).contains(&response.status), "{what}: {response:?}");
         }
     }
     assert!(!cluster.nodes[0].log_text().contains("panicked"), "{}", cluster.nodes[0].log_text());
@@ -205,8 +207,8 @@ fn chunked_bodies_are_read_and_limited() {
         good.extend_from_slice(b"\r\n");
     }
     good.extend_from_slice(b"0\r\n\r\n");
-    let answer = parse(&raw(to, &good, Duration::from_secs(20)).expect("an answer")).expect("HTTP");
-    assert_eq!(answer.expect_ok("chunked")["results"][0]["status"], "accepted");
+    let response = parse_response(&exchange_raw(to, &good).expect("a response")).expect("HTTP");
+    assert_eq!(response.expect_ok("chunked")["results"][0]["status"], "accepted");
 
     let mut endless = head.into_bytes();
     let chunk = vec![b' '; 1 << 20];
@@ -215,8 +217,8 @@ fn chunked_bodies_are_read_and_limited() {
         endless.extend_from_slice(&chunk);
         endless.extend_from_slice(b"\r\n");
     }
-    if let Some(answer) = raw(to, &endless, Duration::from_secs(40)).ok().and_then(|bytes| parse(&bytes)) {
-        expect_4xx(&answer, "80 MiB in chunks");
+    if let Some(response) = exchange_raw(to, &endless).ok().and_then(|bytes| parse_response(&bytes)) {
+        expect_4xx(&response, "80 MiB in chunks");
     }
     cluster.wait_ready(0);
 }
@@ -250,8 +252,8 @@ fn slow_clients_are_disconnected_without_blocking_others() {
     let slow: Vec<_> = (0..150).map(|number| half_request(to, beginnings[number % beginnings.len()])).collect();
     for _ in 0..20 {
         let began = Instant::now();
-        let answer = cluster.ask(0, "GET", "/api/v1/cluster", b"").expect("an answer beside the slow ones");
-        assert_eq!(answer.status, 200);
+        let response = cluster.request(0, "GET", "/api/v1/cluster", b"").expect("a response beside the slow ones");
+        assert_eq!(response.status, 200);
         assert!(began.elapsed() < Duration::from_secs(10), "slow clients hold up the others: {:?}", began.elapsed());
     }
     for client in slow {
@@ -265,12 +267,11 @@ fn slow_clients_are_disconnected_without_blocking_others() {
 fn a_tls_node_is_reachable_only_with_its_ca() {
     let cluster = Cluster::encrypted();
     let ca = cluster.path("operator").join("ca.pem").to_string_lossy().into_owned();
-    let good = cluster.cli(&["cluster", "status", "--ca", &ca]);
-    assert!(good.status.success(), "{good:?}");
-    let stranger = cluster.cli(&["cluster", "status", "--timeout", "2s"]);
-    assert_eq!(stranger.status.code(), Some(3), "without the CA no node can be reached: {stranger:?}");
+    cluster.run(&format!("cluster status --ca {ca}")).succeeds();
+    // Without the CA no node can be reached.
+    cluster.run("cluster status --timeout 2s").exits(3);
     let plain = exchange(cluster.nodes[0].api, "GET", "/livez", "", b"");
-    assert!(!plain.is_ok_and(|answer| answer.status == 200), "an encrypted port answers in plain");
+    assert!(!plain.is_ok_and(|response| response.status == 200), "an encrypted port answers in plain");
     let log = cluster.nodes[0].log_text();
     assert!(!log.contains("panicked"), "{log}");
     cluster.wait_ready(0);
@@ -280,30 +281,15 @@ fn a_tls_node_is_reachable_only_with_its_ca() {
 fn the_metrics_port_serves_valid_metrics_and_nothing_else() {
     let cluster = Cluster::licensed(1);
     let to = cluster.nodes[0].metrics;
-    let metrics = exchange(to, "GET", "/metrics", "", b"").expect("an answer");
+    let metrics = exchange(to, "GET", "/metrics", "", b"").expect("a response");
     assert_eq!(metrics.status, 200);
     let text = String::from_utf8(metrics.body).expect("metrics are text");
     for name in ["quartermaster_build_info", "quartermaster_raft_has_leader", "quartermaster_stack_quota_bytes"] {
         assert!(text.contains(name), "{name} is missing");
     }
     for path in ["/api/v1/cluster", "/api/v1/users", "/nothing"] {
-        let answer = exchange(to, "GET", path, "", b"").expect("an answer");
-        assert_eq!(answer.status, 404, "{path} on the metrics port");
+        let response = exchange(to, "GET", path, "", b"").expect("a response");
+        assert_eq!(response.status, 404, "{path} on the metrics port");
     }
-    check_metrics(&text);
-}
-
-/// Checks the metrics with promtool, where it is installed (`scripts/test` installs it).
-fn check_metrics(text: &str) {
-    use std::process::{Command, Stdio};
-    let child = Command::new("promtool")
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
-    let Ok(mut child) = child else { return };
-    child.stdin.take().expect("a pipe").write_all(text.as_bytes()).expect("written");
-    let output = child.wait_with_output().expect("promtool ends");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    lint_metrics(&text);
 }

@@ -1,48 +1,29 @@
 //! Backups, and recovering a cluster from a backup or from one surviving disk.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
+use quartermaster_testkit::{Command, TIMEOUT, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
-use super::agent::Agent;
-use super::harness::{Cluster, PASSWORD, offline};
-use super::node::{Node, binary, wait_for};
+use crate::agent_process::Agent;
+use crate::files::copy;
+use crate::harness::{Cluster, DEFAULT_POOL, PASSWORD};
+use crate::node::{Node, quartermaster, tail};
 
-const POOL: &str = "auto_generated_pool_enterprise";
-
-fn text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
-
-#[track_caller]
-fn succeeded(output: Output) -> String {
-    assert!(output.status.success(), "{}", text(&output));
-    text(&output)
-}
-
-/// The arguments that begin a node from a backup.
+/// Returns the command that creates a node's data directory from a backup.
 pub(super) fn restore(cluster: &Cluster, file: &Path, node: &Node) -> Command {
-    let mut command = Command::new(binary());
-    command.args(["cluster", "restore"]).arg(file).arg("--data-dir").arg(&node.data).arg("--operator-dir");
-    command.arg(cluster.path("operator")).args(["--node-name", &node.name, "--peer", &node.peer.to_string()]);
-    command.args(["--api", &node.url()]).stdin(Stdio::null());
-    command
+    cluster.anonymous("cluster restore --operator-dir operator").arg(file).args(node.setup_flags())
 }
 
 pub(super) fn rescue(cluster: &Cluster, data: &Path) -> Command {
-    let mut command = Command::new(binary());
-    command.args(["cluster", "rescue", "--yes", "--data-dir"]).arg(data).arg("--operator-dir");
-    command.arg(cluster.path("operator")).stdin(Stdio::null());
-    command
+    cluster.anonymous("cluster rescue --yes --operator-dir operator --data-dir").arg(data)
 }
 
-/// Goes on with this node alone, which has its data already.
-pub(super) fn go_on(cluster: &mut Cluster, mut node: Node) {
+/// Replaces all nodes with one that already has its data, and starts it.
+pub(super) fn continue_with(cluster: &mut Cluster, mut node: Node) {
     cluster.nodes.clear();
     node.start();
     cluster.nodes.push(node);
@@ -54,8 +35,8 @@ pub(super) fn go_on(cluster: &mut Cluster, mut node: Node) {
 fn report(cluster: &Cluster, sequences: impl Iterator<Item = u64>) {
     for sequence in sequences {
         let body = json!({"slave": "LOAD", "sequence": sequence, "rows": [{"bytes": 1}]});
-        let answer = cluster.write("POST", "/api/v1/usage", &body);
-        assert!(matches!(answer["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{answer}");
+        let response = cluster.write("POST", "/api/v1/usage", &body);
+        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
     }
 }
 
@@ -76,37 +57,23 @@ fn a_backup_under_load_restores_to_a_working_cluster() {
             }
             sequence
         });
-        succeeded(cluster.cli(&["backup", "save", &file.to_string_lossy()]));
+        cluster.run("backup save eu.backup").succeeds();
         thread::sleep(Duration::from_millis(200));
         stops.store(true, Ordering::Relaxed);
         load.join().expect("the load ends")
     });
-    let backup: Value = serde_json::from_slice(
-        &offline(&[
-            "backup",
-            "verify",
-            &file.to_string_lossy(),
-            "--ca",
-            &cluster.path("operator/ca.pem").to_string_lossy(),
-            "-o",
-            "json",
-        ])
-        .stdout,
-    )
-    .expect("JSON");
+    let backup = cluster.anonymous("backup verify eu.backup --ca operator/ca.pem -o json").run().json();
     let seq = backup["seq"].as_u64().expect("a position");
     assert_eq!(digest(&cluster, seq), backup["digest"]);
     let known = cluster.view(0)["backups"]["last_good"]["seq"].as_u64();
     assert_eq!(known, Some(seq), "the cluster knows of it");
 
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.kill_all();
     let restored = cluster.new_node("r1");
     copy(&cluster.path("operator"), &cluster.path("operator-copy"));
-    let said = succeeded(restore(&cluster, &file, &restored).output().expect("it runs"));
-    assert!(said.contains("tokens that were revoked"), "{said}");
-    let again = restore(&cluster, &file, &restored).output().expect("it runs");
-    assert!(text(&again).contains("not empty"), "{}", text(&again));
-    go_on(&mut cluster, restored);
+    restore(&cluster, &file, &restored).run().succeeds().prints("tokens that were revoked");
+    restore(&cluster, &file, &restored).run().prints("not empty");
+    continue_with(&mut cluster, restored);
     assert_eq!(digest(&cluster, seq), backup["digest"]);
     let view = cluster.view(0);
     assert_eq!(view["restored_from"], json!([{"cluster_id": backup["cluster_id"], "seq": seq}]));
@@ -114,7 +81,7 @@ fn a_backup_under_load_restores_to_a_working_cluster() {
 
     // whoever still has its reports sends them again, and each counts once
     report(&cluster, 1..=last);
-    assert_eq!(cluster.used(POOL), last);
+    assert_eq!(cluster.used(DEFAULT_POOL), last);
     // an operator directory that was put away before the restore is as good
     fs::remove_dir_all(cluster.path("operator")).expect("removed");
     fs::rename(cluster.path("operator-copy"), cluster.path("operator")).expect("renamed");
@@ -122,40 +89,26 @@ fn a_backup_under_load_restores_to_a_working_cluster() {
         let joined = cluster.join();
         // before it has flushed anything by itself
         cluster.nodes[joined].kill();
-        cluster.nodes[joined].start();
-        cluster.wait_ready(joined);
+        cluster.restart(joined);
         cluster.promote(joined);
     }
     cluster.wait_until_equal();
-    assert_eq!(cluster.used(POOL), last);
+    assert_eq!(cluster.used(DEFAULT_POOL), last);
 }
 
 #[test]
 fn a_backup_is_restored_with_its_own_ca_only() {
     let cluster = Cluster::licensed(1);
-    let file = cluster.path("eu.backup");
-    succeeded(cluster.cli(&["backup", "save", &file.to_string_lossy()]));
-    let [other, data, password] =
-        ["other", "other-n1", "password"].map(|name| cluster.path(name).display().to_string());
-    let init = ["cluster", "init", "--name", "x", "--operator-dir", &other, "--data-dir", &data];
-    succeeded(offline(&[&init[..], &["--admin-password-file", &password]].concat()));
-    let refused = Command::new(binary())
-        .args(["cluster", "restore"])
-        .arg(&file)
-        .args(["--operator-dir", &other, "--node-name", "r1", "--peer", "h:1", "--api", "https://h:2", "--data-dir"])
-        .arg(cluster.path("refused"))
-        .arg("--ca")
-        .arg(cluster.path("operator/ca.pem"))
-        .output()
-        .expect("it runs");
-    assert!(text(&refused).contains("does not belong to the backup's cluster"), "{}", text(&refused));
-    assert!(!cluster.path("refused/node.toml").exists());
-}
+    cluster.run("backup save eu.backup").succeeds();
+    let init = "cluster init --name x --operator-dir other --data-dir other-n1 --admin-password-file password";
+    cluster.anonymous(init).run().succeeds();
 
-/// Copies a stopped node's data, whose log file has holes.
-fn copy(from: &Path, to: &Path) {
-    let done = Command::new("cp").args(["-a", "--sparse=always"]).args([from, to]).status().expect("cp is there");
-    assert!(done.success());
+    cluster
+        .anonymous("cluster restore eu.backup --operator-dir other --ca operator/ca.pem")
+        .args(cluster.new_node("refused").setup_flags())
+        .run()
+        .prints("does not belong to the backup's cluster");
+    assert!(!cluster.path("refused/node.toml").exists());
 }
 
 #[test]
@@ -163,47 +116,47 @@ fn each_of_three_disks_can_be_rescued_alone() {
     let mut cluster = Cluster::licensed(3);
     report(&cluster, 1..=50);
     let members: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data.clone()).collect();
-    let refused = rescue(&cluster, &members[0]).output().expect("it runs");
-    assert!(text(&refused).contains("another node is using"), "{}", text(&refused));
+    rescue(&cluster, &members[0]).run().prints("another node is using");
     cluster.nodes[0].kill();
-    let refused = rescue(&cluster, &members[0]).output().expect("it runs");
-    assert!(text(&refused).contains("is still responding at"), "{}", text(&refused));
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    rescue(&cluster, &members[0]).run().prints("is still responding at");
+    cluster.kill_all();
 
     let before: Vec<Node> = std::mem::take(&mut cluster.nodes);
     for (index, old) in before.iter().enumerate() {
         let mut node = cluster.new_node(&format!("copy-{index}"));
         copy(&members[index], &node.data);
         // what a node has in its log only counts, too
-        let said = succeeded(rescue(&cluster, &node.data).output().expect("it runs"));
-        assert!(said.contains("has records up to"), "{said}");
+        rescue(&cluster, &node.data).run().succeeds().prints("has records up to");
         (node.api, node.peer) = (old.api, old.peer);
-        go_on(&mut cluster, node);
+        continue_with(&mut cluster, node);
         let view = cluster.view(0);
         assert_eq!(view["members"].as_array().map(Vec::len), Some(1), "{view}");
         assert_eq!(view["restored_from"].as_array().map(Vec::len), Some(1), "{view}");
         report(&cluster, 1..=60);
-        assert_eq!(cluster.used(POOL), 60);
+        assert_eq!(cluster.used(DEFAULT_POOL), 60);
         let joined = cluster.join();
         cluster.nodes[joined].kill();
-        cluster.nodes[joined].start();
-        cluster.wait_ready(joined);
+        cluster.restart(joined);
         cluster.promote(joined);
         cluster.wait_until_equal();
-        cluster.nodes.iter_mut().for_each(Node::kill);
+        cluster.kill_all();
     }
 }
 
 /// Kills the command after a longer time each time, until it has done its work.
-fn kill_until(done: impl Fn() -> bool, step_ms: u64, make: impl Fn() -> Command) {
-    for pause in (0..).map(|step| Duration::from_millis(step * step_ms)) {
-        let mut child = make().stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+fn kill_until(done: impl Fn() -> bool, step_ms: u64, command: impl Fn() -> Command) {
+    let mut pause = Duration::ZERO;
+    loop {
+        let process = command().spawn();
         thread::sleep(pause);
-        child.kill().expect("a child can be killed");
-        child.wait().expect("a child that ended");
+        drop(process);
         if done() {
             return;
         }
+
+        // With fixed steps, a machine that is ten times slower would need a hundred times as long.
+        pause += Duration::from_millis(step_ms).max(pause / 8);
+        assert!(pause < TIMEOUT, "the command never finished");
     }
 }
 
@@ -212,35 +165,30 @@ fn killed_backup_and_recovery_commands_are_atomic() {
     let mut cluster = Cluster::licensed(1);
     report(&cluster, 1..=20);
     let file = cluster.path("eu.backup");
-    let save = || {
-        let mut command = Command::new(binary());
-        command.args(["backup", "save"]).arg(&file).args(["--addr", &cluster.nodes[0].url(), "--user", "admin"]);
-        command.arg("--password-file").arg(cluster.path("password")).stdin(Stdio::null());
-        command
-    };
+    let save = || cluster.command("backup save eu.backup");
     kill_until(|| file.exists(), 10, save);
-    succeeded(offline(&["backup", "verify", &file.to_string_lossy()]));
+    quartermaster(&format!("backup verify {}", file.display())).run().succeeds();
 
     cluster.nodes[0].kill();
     let restored = cluster.new_node("r1");
     kill_until(|| restored.data.join("node.toml").exists(), 12, || restore(&cluster, &file, &restored));
-    go_on(&mut cluster, restored);
+    continue_with(&mut cluster, restored);
     report(&cluster, 1..=30);
-    assert_eq!(cluster.used(POOL), 30);
+    assert_eq!(cluster.used(DEFAULT_POOL), 30);
 
     // a rescue that was killed leaves the same cluster, or a new one
     let mut node = cluster.nodes.remove(0);
     let before = wait_for("the cluster's id", || {
-        let view = node.ask("GET", "/api/v1/cluster", &cluster.token, b"")?.json();
+        let view = node.request("GET", "/api/v1/cluster", &cluster.token, b"")?.json();
         view["cluster_id"].as_str().map(str::to_owned).ok_or_else(|| view.to_string())
     });
     node.kill();
     let is_new = || !fs::read_to_string(node.data.join("node.toml")).expect("there").contains(&before);
     kill_until(is_new, 5, || rescue(&cluster, &node.data));
-    go_on(&mut cluster, node);
+    continue_with(&mut cluster, node);
     assert_ne!(cluster.view(0)["cluster_id"], json!(before));
     report(&cluster, 1..=40);
-    assert_eq!(cluster.used(POOL), 40);
+    assert_eq!(cluster.used(DEFAULT_POOL), 40);
 }
 
 #[test]
@@ -253,15 +201,7 @@ fn a_backup_requires_the_permissions_for_all_its_content() {
             rights.into_iter().enumerate().filter(|(at, _)| *at != missing).map(|(_, r)| r).collect();
         cluster.write("PUT", &format!("/api/v1/roles/{role}"), &json!({"rights": given}));
         cluster.write("POST", "/api/v1/users", &json!({"name": user, "password": PASSWORD, "roles": [role]}));
-        let output = Command::new(binary())
-            .args(["backup", "save"])
-            .arg(cluster.path("refused"))
-            .args(["--addr", &cluster.nodes[0].url(), "--user", &user, "--password-file"])
-            .arg(cluster.path("password"))
-            .output()
-            .expect("it runs");
-        assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-        assert!(text(&output).contains(rights[missing]), "{}", text(&output));
+        cluster.run(&format!("backup save refused --user {user}")).exits(4).prints(rights[missing]);
     }
     assert!(!cluster.path("refused").exists());
 }
@@ -272,24 +212,24 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
     let folder = cluster.path("share/backups");
     cluster.nodes[0].kill();
     cluster.nodes[0].backup_folder = Some(folder.clone());
-    cluster.nodes[0].start();
-    cluster.wait_ready(0);
+    cluster.set_clock_offset("+0");
+    cluster.restart(0);
     cluster.write("PATCH", "/api/v1/settings", &json!({"backup_every_ms": 60_000}));
-    let ended = |field: &str| {
+    let ended = |cluster: &Cluster, field: &str| {
         wait_for("a backup ends", || {
             let backups = cluster.view(0)["backups"].clone();
             if backups[field].is_object() { Ok(()) } else { Err(backups.to_string()) }
         });
     };
-    ended("last");
-    let status = succeeded(cluster.cli(&["status"]));
-    assert!(status.contains(&format!("the last backup failed: {}: No such file", folder.display())), "{status}");
+    ended(&cluster, "last");
+    cluster.run("status").succeeds().prints(&format!("the last backup failed: {}: No such file", folder.display()));
     assert!(
         cluster.nodes[0].log_text().contains("backup_folder is not a directory") && !cluster.path("share").exists()
     );
 
     fs::create_dir_all(&folder).expect("made");
-    ended("last_good");
+    cluster.set_clock_offset("+10m");
+    ended(&cluster, "last_good");
 }
 
 #[test]
@@ -299,8 +239,8 @@ fn scheduled_backups_run_and_failures_are_reported() {
     fs::create_dir(&folder).expect("made");
     cluster.nodes[0].kill();
     cluster.nodes[0].backup_folder = Some(folder.clone());
-    cluster.nodes[0].start();
-    cluster.wait_ready(0);
+    cluster.set_clock_offset("+0");
+    cluster.restart(0);
     cluster.write("PATCH", "/api/v1/settings", &json!({"backup_every_ms": 60_000, "backup_keep": 1}));
     let good = wait_for("a scheduled backup", || {
         let backups = cluster.view(0)["backups"].clone();
@@ -309,10 +249,11 @@ fn scheduled_backups_run_and_failures_are_reported() {
     assert_eq!((&good["scheduled"], &good["error"]), (&json!(true), &Value::Null));
     let files: Vec<PathBuf> = fs::read_dir(&folder).expect("there").map(|file| file.expect("a file").path()).collect();
     assert_eq!(files.len(), 1, "{files:?}");
-    succeeded(offline(&["backup", "verify", &files[0].to_string_lossy()]));
+    quartermaster(&format!("backup verify {}", files[0].display())).run().succeeds();
 
-    // a minute later the next one is due, and its folder is gone
+    // The folder is gone when the next backup is due.
     fs::remove_dir_all(&folder).expect("removed");
+    cluster.set_clock_offset("+10m");
     let failed = wait_for("the next one fails", || {
         let last = cluster.view(0)["backups"]["last"].clone();
         if last["error"].is_string() { Ok(last) } else { Err(last.to_string()) }
@@ -323,9 +264,9 @@ fn scheduled_backups_run_and_failures_are_reported() {
 
 /// Waits until the cluster has counted all that the agent's files have.
 fn wait_until_counted(cluster: &Cluster, agent: &Agent) {
-    wait_for("every byte counts once", || match cluster.used(POOL) {
+    wait_for("every byte counts once", || match cluster.used(DEFAULT_POOL) {
         used if used == agent.written => Ok(()),
-        used => Err(format!("{used} of {}\n{}", agent.written, super::node::tail(&agent.log_text()))),
+        used => Err(format!("{used} of {}\n{}", agent.written, tail(&agent.log_text()))),
     });
 }
 
@@ -342,7 +283,7 @@ fn agents_resend_usage_that_a_restore_lost() {
     };
     agent.start();
     grow(&mut agent, &cluster, "a.log");
-    succeeded(cluster.cli(&["backup", "save", &file.to_string_lossy()]));
+    cluster.run("backup save eu.backup").succeeds();
     grow(&mut agent, &cluster, "b.log");
 
     // the backup lacks what was counted since, and the disk of a follower that was behind lacks more
@@ -351,23 +292,22 @@ fn agents_resend_usage_that_a_restore_lost() {
     agent.append("c.log", 100);
     let mut restored = cluster.new_node("r1");
     (restored.api, restored.peer) = (old.api, old.peer);
-    succeeded(restore(&cluster, &file, &restored).output().expect("it runs"));
-    go_on(&mut cluster, restored);
+    restore(&cluster, &file, &restored).run().succeeds();
+    continue_with(&mut cluster, restored);
     wait_until_counted(&cluster, &agent);
     assert!(agent.log_text().contains("restored"), "{}", agent.log_text());
 
     cluster.nodes[0].stop();
     let behind = cluster.new_node("behind");
     copy(&cluster.nodes[0].data, &behind.data);
-    cluster.nodes[0].start();
-    cluster.wait_ready(0);
+    cluster.restart(0);
     grow(&mut agent, &cluster, "d.log");
     let mut lost = cluster.nodes.remove(0);
     lost.kill();
-    succeeded(rescue(&cluster, &behind.data).output().expect("it runs"));
+    rescue(&cluster, &behind.data).run().succeeds();
     let mut survivor = cluster.new_node("behind");
     (survivor.api, survivor.peer) = (old.api, old.peer);
-    go_on(&mut cluster, survivor);
+    continue_with(&mut cluster, survivor);
     wait_until_counted(&cluster, &agent);
     grow(&mut agent, &cluster, "e.log");
 
@@ -375,12 +315,8 @@ fn agents_resend_usage_that_a_restore_lost() {
     cluster.nodes[0].kill();
     old.start();
     agent.append("f.log", 50);
-    wait_for("the agent refuses the old cluster", || {
-        let log = agent.log_text();
-        if log.contains("restored under another id") { Ok(()) } else { Err(super::node::tail(&log)) }
-    });
+    wait_for_text("restored under another id", || agent.log_text());
     old.kill();
-    cluster.nodes[0].start();
-    cluster.wait_ready(0);
+    cluster.restart(0);
     wait_until_counted(&cluster, &agent);
 }

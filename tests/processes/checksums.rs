@@ -3,21 +3,18 @@
 use std::fs;
 use std::path::Path;
 
-use super::audit::says;
-use super::files::{files_under, flip};
-use super::harness::Cluster;
-use super::node::{Node, wait_for};
-use super::wire::exchange;
+use quartermaster_testkit::wait_for;
+
+use crate::files::{files_under, flip};
+use crate::harness::Cluster;
+use crate::node::Node;
 
 #[test]
 fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
     let mut cluster = Cluster::licensed(3);
     let victim = cluster.follower();
-    wait_for("the nodes know each other", || {
-        let verified = cluster.cli(&["journal", "verify"]);
-        if verified.status.success() { Ok(()) } else { Err(format!("{verified:?}")) }
-    });
-    says(&cluster.cli(&["cluster", "members"]), 0, " ms");
+    wait_for("the nodes know each other", || cluster.run("journal verify").into_result());
+    cluster.run("cluster members").succeeds().prints(" ms");
     // Only a table of records is this large.
     let table = wait_for("a flush", || {
         let is_large = |file: &Path| fs::metadata(file).is_ok_and(|about| about.len() > 2_000);
@@ -26,25 +23,19 @@ fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
     });
     flip(&table, 20);
     let name = table.file_name().expect("a name").to_string_lossy();
-    says(&cluster.cli(&["journal", "verify"]), 5, &name);
+    cluster.run("journal verify").exits(5).prints(&name);
     wait_for("status and the metric show it", || {
-        let status = cluster.cli(&["status"]);
-        let text = String::from_utf8_lossy(&status.stdout);
-        let metrics =
-            exchange(cluster.nodes[victim].metrics, "GET", "/metrics", "", b"").map_err(|error| error.to_string())?;
-        let is_counted = String::from_utf8_lossy(&metrics.body).contains("quartermaster_db_damaged_files 1");
-        let is_shown = status.status.code() == Some(5) && text.contains(&format!("has damaged files ({name})"));
-        if is_shown && is_counted { Ok(()) } else { Err(text.into_owned()) }
+        let status = cluster.run("status");
+        let text = status.stdout();
+        let is_counted = cluster.nodes[victim].scrape().contains("quartermaster_db_damaged_files 1");
+        let is_shown = status.code() == Some(5) && text.contains(&format!("has damaged files ({name})"));
+        if is_shown && is_counted { Ok(()) } else { Err(text) }
     });
     cluster.report("S1", 5);
     cluster.nodes[victim].ready().expect("it goes on serving");
 
     cluster.nodes[victim].kill();
-    says(
-        &cluster.cli(&["journal", "verify", "--timeout", "5s"]),
-        5,
-        "2 of 3 nodes were compared and have the same journal",
-    );
+    cluster.run("journal verify --timeout 5s").exits(5).prints("2 of 3 nodes were compared and have the same journal");
 }
 
 #[test]
@@ -57,13 +48,11 @@ fn journal_verify_asks_a_node_that_the_last_poll_did_not_reach() {
     cluster.nodes[1].peer_addresses = format!("3={peer}");
     cluster.nodes[1..].iter_mut().for_each(Node::start);
     wait_for("the first node takes it for down, though it is ready", || {
-        let transfer = cluster.cli(&["cluster", "transfer", "2"]);
+        let transfer = cluster.run("cluster transfer 2");
         cluster.nodes[hidden].ready().map_err(|why| format!("{why} {transfer:?}"))?;
         let members = cluster.view(0)["members"].clone();
         if members[hidden]["down_since"].is_string() { Ok(()) } else { Err(members.to_string()) }
     });
-    let verified = cluster.cli(&["journal", "verify", "-o", "json"]);
-    assert!(verified.status.success(), "{verified:?}");
-    let found: serde_json::Value = serde_json::from_slice(&verified.stdout).expect("JSON");
+    let found = cluster.run("journal verify -o json").succeeds().json();
     assert!(found["nodes"][hidden]["checked_bytes"].is_u64(), "{found}");
 }

@@ -1,18 +1,14 @@
 //! `config export` and `config apply`.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::process::{Command, Output, Stdio};
-use std::sync::Mutex;
-use std::{fs, thread};
+use std::fs;
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
+use quartermaster_testkit::{MockServer, Output, Reaction, Signal, wait_for};
 use serde_json::{Map, Value, json};
 
 use crate::harness::{Cluster, PASSWORD};
-use crate::node::binary;
 
 pub(crate) const PRUNE: &str = "--prune=roles,users,user_groups,pools,seats";
 const STACK_GB: u64 = 100;
@@ -25,25 +21,13 @@ pub(crate) fn licensed() -> Cluster {
     cluster
 }
 
-fn command(cluster: &Cluster, address: SocketAddr, arguments: &[&str]) -> Command {
-    fs::write(cluster.path("token"), &cluster.token).expect("written");
-    let mut command = Command::new(binary());
-    command.args(arguments).args(["--addr", &format!("http://{address}"), "--token-file", "token"]);
-    command.current_dir(cluster.folder.path()).stdin(Stdio::null());
-    command
-}
-
-pub(crate) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
-    command(cluster, cluster.nodes[0].api, arguments).output().expect("the binary under test runs")
-}
-
-pub(crate) fn apply(cluster: &Cluster, text: impl AsRef<[u8]>, flags: &[&str]) -> Output {
+pub(crate) fn apply(cluster: &Cluster, text: impl AsRef<[u8]>, flags: &str) -> Output {
     fs::write(cluster.path("cluster.toml"), text).expect("written");
-    run(cluster, &[&["config", "apply", "cluster.toml"], flags].concat())
+    cluster.run(&format!("config apply cluster.toml {flags}"))
 }
 
 pub(crate) fn export(cluster: &Cluster) -> String {
-    String::from_utf8(run(cluster, &["config", "export"]).stdout).expect("text")
+    cluster.run("config export").stdout()
 }
 
 /// How many commands the administrator has sent, whatever came of them.
@@ -51,52 +35,36 @@ fn writes(cluster: &Cluster) -> usize {
     cluster.get(0, "/api/v1/journal?actor=admin&limit=0&brief=true")["records"].as_array().expect("records").len()
 }
 
-/// Applies the file through a proxy, which calls `before` with the number of each write. If that says no, the command is
-/// killed. Returns its exit code.
-fn apply_watched(cluster: &Cluster, before: impl FnMut(usize) -> bool + Send) -> Option<i32> {
-    let (listener, node) = (TcpListener::bind("127.0.0.1:0").expect("a port"), cluster.nodes[0].api);
-    let address = listener.local_addr().expect("an address");
-    let mut command = command(cluster, address, &["config", "apply", "cluster.toml", PRUNE]);
-    let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    let (pid, watch) = (rustix::process::Pid::from_child(&child), Mutex::new((0, before)));
-    let forward = |mut from: &TcpStream, mut to: &TcpStream| {
-        let mut bytes = [0; 1 << 16];
-        while let Ok(count @ 1..) = from.read(&mut bytes) {
-            if ["POST /", "PUT /", "PATCH /", "DELETE /"].iter().any(|method| bytes.starts_with(method.as_bytes())) {
-                let (number, before) = &mut *watch.lock().expect("not poisoned");
-                *number += 1;
-                if !before(*number) {
-                    rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("it is our child");
-                    break;
-                }
-            }
-            drop(to.write_all(&bytes[..count]));
-        }
-        drop(to.shutdown(Shutdown::Both));
-    };
-    listener.set_nonblocking(true).expect("a listener");
-    thread::scope(|scope| {
-        loop {
-            if let Ok((client, _)) = listener.accept() {
-                let server = TcpStream::connect(node).expect("the node runs");
-                [&server, &client].iter().for_each(|stream| stream.set_nodelay(true).expect("a socket"));
-                let [from, to] = [&server, &client].map(|stream| stream.try_clone().expect("a socket"));
-                scope.spawn(move || forward(&client, &server));
-                scope.spawn(move || forward(&from, &to));
-            } else if child.try_wait().expect("our child").is_some() {
-                break;
-            } else {
-                thread::sleep(std::time::Duration::from_millis(2));
+/// Applies the file through a proxy, which calls `before` with the number of each write. If that returns false, the
+/// command is killed. Returns its exit code.
+fn apply_watched(cluster: &Cluster, mut before: impl FnMut(usize) -> bool + Send + 'static) -> Option<i32> {
+    let node = cluster.nodes[0].api;
+    let (block, blocked) = std::sync::mpsc::sync_channel(1);
+    let mut writes = 0;
+    let proxy = MockServer::start(move |request| {
+        if request.method != "GET" {
+            writes += 1;
+            if !before(writes) {
+                block.send(()).expect("the test is waiting");
+                return Reaction::Hang;
             }
         }
+        Reaction::Respond(request.forward(node))
     });
-    child.wait().expect("our child").code()
+
+    let mut process = cluster.command(&format!("config apply cluster.toml {PRUNE} --addr {}", proxy.url)).spawn();
+    wait_for("config apply exits", || {
+        if blocked.try_recv().is_ok() {
+            process.signal(Signal::KILL);
+        }
+        if process.is_running() { Err("still running".to_owned()) } else { Ok(process.wait().code()) }
+    })
 }
 
-/// A whole configuration, as `export` writes it, from some dice. Pools fill their stack, and reservations their type.
-fn configuration(dice: Vec<u64>) -> Value {
-    let mut dice = dice.into_iter().cycle();
-    let mut roll = |sides: usize| dice.next().expect("dice") as usize % sides;
+/// A whole configuration, as `export` writes it, from random numbers. Pools fill their stack, and reservations their type.
+fn configuration(numbers: Vec<u64>) -> Value {
+    let mut numbers = numbers.into_iter().cycle();
+    let mut roll = |sides: usize| numbers.next().expect("a number") as usize % sides;
     let mut some = |names: &[&str]| -> Vec<String> {
         names.iter().filter(|_| roll(2) == 0).map(|name| (*name).to_owned()).collect()
     };
@@ -149,7 +117,7 @@ fn configuration(dice: Vec<u64>) -> Value {
     all
 }
 
-/// The export without what the dice do not decide, and with lists in order.
+/// The export without the parts that are not random, and with lists in order.
 fn exported(cluster: &Cluster) -> Value {
     let mut all: Value = toml::from_str(&export(cluster)).expect("TOML");
     all.as_object_mut().expect("a table").remove("keys");
@@ -166,14 +134,14 @@ fn apply_converges_even_if_killed_at_every_step() {
     for round in 0..16 {
         let wanted = configuration(prop::collection::vec(0..1_000_u64, 97).new_tree(&mut runner).unwrap().current());
         let text = toml::to_string(&wanted).unwrap();
-        assert_eq!(apply(&cluster, &text, &[PRUNE, "--check"]).status.code(), Some(8), "{text}");
+        assert_eq!(apply(&cluster, &text, &format!("{PRUNE} --check")).code(), Some(8), "{text}");
         // in every fourth round, each run is killed after one write
-        let runs = std::iter::repeat_with(|| apply_watched(&cluster, |number| round % 4 != 3 || number == 1));
-        assert_eq!(runs.take(100).flatten().next(), Some(0), "{text}\n{:?}", apply(&cluster, &text, &[PRUNE]));
+        let runs = std::iter::repeat_with(|| apply_watched(&cluster, move |number| round % 4 != 3 || number == 1));
+        assert_eq!(runs.take(100).flatten().next(), Some(0), "{text}\n{:?}", apply(&cluster, &text, PRUNE));
         assert_eq!(exported(&cluster), wanted);
         let before = writes(&cluster);
         for (text, flag) in [(&text, "--check"), (&text, "--yes"), (&export(&cluster), "--yes")] {
-            assert!(apply(&cluster, text, &[PRUNE, flag]).status.success());
+            apply(&cluster, text, &format!("{PRUNE} {flag}")).succeeds();
         }
         assert_eq!(writes(&cluster), before);
     }
@@ -182,10 +150,16 @@ fn apply_converges_even_if_killed_at_every_step() {
 #[test]
 fn an_edit_between_the_plan_and_its_step_is_not_overwritten() {
     let cluster = licensed();
-    assert!(apply(&cluster, "pools.web.quota = '1GB'", &[]).status.success());
+    apply(&cluster, "pools.web.quota = '1GB'", "").succeeds();
     let text = export(&cluster).replace("\"1 GB\"", "\"2 GB\"");
     fs::write(cluster.path("cluster.toml"), text).unwrap();
-    let meanwhile = |_| cluster.write("PATCH", "/api/v1/pools/web", &json!({"slaves": ["added"]})).is_object();
+    let mut edit = Some(cluster.command("pool edit web --slave added"));
+    let meanwhile = move |_| {
+        if let Some(edit) = edit.take() {
+            edit.run().succeeds();
+        }
+        true
+    };
     assert_eq!(apply_watched(&cluster, meanwhile), Some(6));
     let pool = cluster.get(0, "/api/v1/pools/web");
     assert_eq!((&pool["slaves"], &pool["quota_bytes"]), (&json!(["added"]), &json!(1 << 30)));
@@ -209,19 +183,11 @@ fn a_file_from_windows_sets_up_a_new_cluster_once() {
     let windows: Vec<u8> =
         format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect();
     let before = writes(&cluster);
-    let plan = apply(&cluster, &windows, &["--dry-run", "-o", "json"]);
-    assert_eq!(
-        serde_json::from_slice::<Value>(&plan.stdout).unwrap()["steps"].as_array().unwrap().len(),
-        6,
-        "{plan:?}"
-    );
+    let plan = apply(&cluster, &windows, "--dry-run -o json");
+    assert_eq!(plan.json()["steps"].as_array().unwrap().len(), 6, "{plan:?}");
     assert_eq!(writes(&cluster), before);
     for text in [&windows, text.as_bytes()] {
-        let output = apply(&cluster, text, &[]);
-        assert!(
-            output.status.success() && String::from_utf8_lossy(&output.stderr).contains("old.lic has expired"),
-            "{output:?}"
-        );
+        apply(&cluster, text, "").succeeds().prints_to_stderr("old.lic has expired");
         assert_eq!(writes(&cluster), before + 6);
     }
     assert_eq!(cluster.get(0, "/api/v1/pools/web")["description"], "Grüße aus Köln");
@@ -260,17 +226,15 @@ fn a_bad_file_is_refused_with_its_line_before_anything_changes() {
         ("licenses = [\n'password']", 3, "password"),
         ("[pools.web", 2, ""),
     ] {
-        let output = apply(&cluster, format!("# a comment\n{rest}\n[roles.good]\nrights = ['view']\n"), &[]);
-        let said = String::from_utf8_lossy(&output.stderr);
+        let output = apply(&cluster, format!("# a comment\n{rest}\n[roles.good]\nrights = ['view']\n"), "");
+        let printed = output.stderr();
         assert!(
-            output.status.code() == Some(2) && said.contains(&format!("line {line}:")) && said.contains(words),
-            "{rest}: {said}"
+            output.code() == Some(2) && printed.contains(&format!("line {line}:")) && printed.contains(words),
+            "{rest}: {printed}"
         );
     }
-    assert_eq!(apply(&cluster, "[roles]", &["--prune", "users"]).status.code(), Some(2));
-    assert!(
-        apply(&cluster, "[users]\n[pools]", &["--prune", "users,pools"]).status.success(),
-        "the caller and the automatic pool stay"
-    );
+    apply(&cluster, "[roles]", "--prune users").exits(2);
+    // The caller and the automatic pool stay.
+    apply(&cluster, "[users]\n[pools]", "--prune users,pools").succeeds();
     assert_eq!(writes(&cluster), before);
 }

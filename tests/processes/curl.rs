@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
+use quartermaster_testkit::Command;
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, offline};
+use crate::harness::Cluster;
 
 /// Immuta, "Add an Immuta license key". The backslash after the authorization line is missing there, so that a shell
 /// takes it for two commands; it is put in here.
@@ -51,46 +51,31 @@ const ABOUT: &str = r#"curl -L -X GET 'HOST/nuix-restful-service/svc/about' \
 const LOGOUT: &str = r#"curl -L -X DELETE 'HOST/nuix-restful-service/svc/authenticatedUsers/user1' \
 -H 'nuix-auth-token: 49e225d7-b88d-4d1b-9cbc-296e83706a60'"#;
 
-/// Runs a line in a shell, in a folder; the status and the JSON that came.
-fn run(folder: &Path, line: &str, host: &str, token: &str) -> (u16, Value) {
+/// Runs a documented command in a shell, and returns the status and the JSON of the response.
+fn curl(folder: &Path, line: &str, host: &str, token: &str) -> (u16, Value) {
     let line = line
         .replace("https://demo.immuta.com", host)
         .replace("HOST", host)
         .replace("dea464c07bd07300095caa8", token)
         .replace("49e225d7-b88d-4d1b-9cbc-296e83706a60", token)
         .replacen("curl", "curl --silent --show-error --max-time 60 --write-out '\\n%{http_code}'", 1);
-    let output = Command::new("sh").arg("-c").arg(&line).current_dir(folder).output().expect("a shell runs");
-    assert!(output.status.success(), "{line}\n{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).expect("the answer is text");
+    let text = Command::shell(line).current_dir(folder).run().succeeds().stdout();
     let (body, status) = text.trim_end().rsplit_once('\n').expect("the status comes last");
     let json = serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {body}"));
     (status.parse().expect("a status"), json)
 }
 
-/// A license of the format, signed by an issuer that the cluster trusts.
-fn signed(cluster: &Cluster, format: &str, claims: &Value) -> String {
-    drop(cluster.signed_license("1GB"));
-    let (claims_file, out) = (cluster.path("claims.json"), cluster.path("curl.license"));
-    fs::write(&claims_file, claims.to_string()).expect("a claims file");
-    let [key, claims_file, out] =
-        [cluster.path("issuer.pem"), claims_file, out].map(|path| path.to_string_lossy().into_owned());
-    let sign = ["license", "sign", "--format", format, "--key", &key, "--claims", &claims_file, "--out", &out];
-    let output = offline(&sign);
-    assert!(output.status.success(), "{output:?}");
-    fs::read_to_string(&out).expect("a signed license").trim().to_owned()
-}
-
 #[test]
-fn immutas_documented_calls_give_the_documented_answers_on_any_node() {
+fn immutas_documented_requests_work_on_every_node() {
     let cluster = Cluster::start(3);
     let claims = json!({
         "uuid": "4ceaf808-5d3c-4a51-8f0e-1d4a753fc5a0", "seats": 20, "softSeats": 0, "expires": "2199-09-09T00:00:00Z",
         "createdAt": "2021-09-09T13:47:02.473Z", "features": ["FPE", "nativeSqlTeradata"],
     });
-    let key = signed(&cluster, "immuta", &claims);
+    let key = cluster.signed_as("immuta", &claims).trim().to_owned();
     fs::write(cluster.path("example-payload.json"), json!({"licensekey": key}).to_string()).expect("a payload");
     let (folder, token) = (cluster.path(""), cluster.token.clone());
-    let at = |index: usize, line: &str| run(&folder, line, &cluster.nodes[index].url(), &token);
+    let at = |index: usize, line: &str| curl(&folder, line, &cluster.nodes[index].url(), &token);
 
     for node in 0..3 {
         let (status, added) = at(node, ADD);
@@ -121,16 +106,16 @@ fn immutas_documented_calls_give_the_documented_answers_on_any_node() {
 }
 
 #[test]
-fn nuixs_documented_calls_give_the_documented_answers_on_any_node() {
+fn nuixs_documented_requests_work_on_every_node() {
     let cluster = Cluster::start(3);
     let claims = json!({
         "shortname": "enterprise-workstation", "description": "Nuix eDiscovery Workstation", "count": 10, "workers": 1,
     });
-    cluster.install(signed(&cluster, "nuix", &claims).as_bytes());
+    cluster.install(cluster.signed_as("nuix", &claims).trim().as_bytes());
     let user = json!({"name": "user1", "password": "password", "roles": ["seat_holder"]});
     cluster.write("POST", "/api/v1/users", &user);
     let folder = cluster.path("");
-    let at = |index: usize, line: &str, token: &str| run(&folder, line, &cluster.nodes[index].url(), token);
+    let at = |index: usize, line: &str, token: &str| curl(&folder, line, &cluster.nodes[index].url(), token);
 
     for node in 0..3 {
         let (status, licenses) = at(node, LICENSES, "");

@@ -4,13 +4,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quartermaster_testkit::wait_for;
 use serde_json::json;
 
-use super::files::{copy, flip};
-use super::harness::Cluster;
-use super::node::{tail, wait_for};
+use crate::files::{copy, flip};
+use crate::harness::{Cluster, DEFAULT_POOL};
+use crate::node::tail;
 
-const POOL: &str = "auto_generated_pool_enterprise";
 /// Each record of the write-ahead log begins at a multiple of this many bytes.
 const WAL_PAGE: u64 = 4096;
 /// Parts of the error messages about a damaged log.
@@ -54,7 +54,7 @@ fn expect_refusal(cluster: &mut Cluster, victim: usize, why: &str, signs: &[&str
     node.start();
     let status = node.wait_for_exit();
     let log = node.log_text()[from..].to_owned();
-    assert!(!status.success(), "{why}: it ended well: {log}");
+    assert!(!status.is_success(), "{why}: it ended well: {log}");
     assert!(signs.iter().any(|sign| log.contains(sign)), "{why}: it does not say {signs:?}: {log}");
     assert!(!log.contains("panicked"), "{why}: {log}");
 }
@@ -64,8 +64,8 @@ fn replace(cluster: &mut Cluster, victim: usize) -> usize {
     cluster.nodes[victim].kill();
     let gone = cluster.nodes[victim].id;
     // a new leader removes nobody until it has heard from every member
-    wait_for("the removal", || match cluster.ask_any("DELETE", &format!("/api/v1/cluster/members/{gone}"), b"") {
-        Ok(answer) if answer.status < 300 => Ok(()),
+    wait_for("the removal", || match cluster.request_any("DELETE", &format!("/api/v1/cluster/members/{gone}"), b"") {
+        Ok(response) if response.status < 300 => Ok(()),
         other => Err(format!("{other:?}")),
     });
     let index = cluster.join();
@@ -133,7 +133,7 @@ fn a_node_with_a_damaged_log_stays_down_and_is_replaced() {
     let fresh = replace(&mut cluster, victim);
     cluster.wait_ready(fresh);
     cluster.report("AFTER", 7);
-    assert_eq!(cluster.used(POOL), 300 + 2 + 7);
+    assert_eq!(cluster.used(DEFAULT_POOL), 300 + 2 + 7);
     cluster.wait_until_equal();
 
     // the good copy of the removed node is a node that nobody knows any more
@@ -169,8 +169,7 @@ fn after_a_stop_every_record_of_the_write_ahead_log_is_checked() {
         );
         put_back(&good, &data);
     }
-    cluster.nodes[victim].start();
-    cluster.wait_ready(victim);
+    cluster.restart(victim);
     cluster.wait_until_equal();
 }
 
@@ -182,9 +181,8 @@ fn an_intact_disk_brings_a_node_back_under_its_own_id() {
     for _ in 0..20 {
         cluster.report("AWAY", 3);
     }
-    cluster.nodes[victim].start();
-    cluster.wait_ready(victim);
-    assert_eq!(cluster.used(POOL), 60);
+    cluster.restart(victim);
+    assert_eq!(cluster.used(DEFAULT_POOL), 60);
     cluster.wait_until_equal();
 }
 
@@ -199,8 +197,7 @@ fn the_leader_rejects_a_rolled_back_disk() {
     cluster.nodes[victim].stop();
     let (data, old) = (cluster.nodes[victim].data.clone(), cluster.path("old"));
     copy(&data, &old);
-    cluster.nodes[victim].start();
-    cluster.wait_ready(victim);
+    cluster.restart(victim);
     for _ in 0..30 {
         cluster.report("SINCE", 1);
     }
@@ -222,15 +219,14 @@ fn the_leader_rejects_a_rolled_back_disk() {
     let other = (0..3).find(|index| *index != leader && *index != victim).expect("three nodes");
     cluster.nodes[other].kill();
     let body = json!({"slave": "PUBLIC", "sequence": 1, "rows": [{"bytes": 1}]}).to_string();
-    let answer = cluster.ask(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("an answer in time");
-    assert!(matches!(answer.status, 503 | 504), "{answer:?}");
-    cluster.nodes[other].start();
-    cluster.wait_ready(other);
+    let response = cluster.request(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("a response in time");
+    assert!(matches!(response.status, 503 | 504), "{response:?}");
+    cluster.restart(other);
 
     replace(&mut cluster, victim);
     cluster.report("AFTER", 1);
     cluster.wait_until_equal();
-    let used = cluster.used(POOL);
+    let used = cluster.used(DEFAULT_POOL);
     assert!(used == 42 || used == 43, "the unacknowledged report counts once or not at all: {used}");
 }
 
@@ -240,8 +236,7 @@ fn two_processes_do_not_share_a_directory() {
     let mut twin = cluster.new_node("twin");
     twin.data = cluster.nodes[0].data.clone();
     twin.start();
-    let status = twin.wait_for_exit();
-    assert!(!status.success());
+    twin.wait_for_exit().fails();
     assert!(twin.log_text().contains("another node is using"), "{}", twin.log_text());
     cluster.report("STILL-THERE", 1);
 }
@@ -256,7 +251,7 @@ fn the_error_for_an_empty_certificate_names_the_file() {
         let content = fs::read(&file).expect("read");
         fs::write(&file, "").expect("emptied");
         node.start();
-        assert!(!node.wait_for_exit().success());
+        node.wait_for_exit().fails();
         assert!(node.log_text().contains(&format!("{}: it is empty", file.display())), "{}", node.log_text());
         fs::write(&file, content).expect("written");
     }

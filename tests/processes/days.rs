@@ -9,15 +9,14 @@ mod true_up;
 use std::fs;
 use std::time::Instant;
 
+use quartermaster_testkit::{exchange, wait_for};
 use reference::{DAY, HOUR, License, Model, SEATS, timestamp, written};
 use serde_json::{Value, json};
 use true_up::rows;
 
-use super::audit::says;
-use super::harness::{ADMIN, Cluster, offline};
-use super::node::{Node, wait_for};
-use super::outages::{time, token};
-use super::wire::exchange;
+use crate::harness::{ADMIN, Cluster};
+use crate::node::quartermaster;
+use crate::outages::{time, token};
 
 /// Three nodes with one clock that the test moves, and the model.
 struct Pair {
@@ -37,11 +36,10 @@ fn ms(value: &Value) -> u64 {
 impl Pair {
     /// At 10:00 on the day after tomorrow, so that the real time of day does not matter.
     fn new() -> Pair {
-        let mut cluster = Cluster::start(3);
+        let mut cluster = Cluster::start_in_zone(3, "Etc/UTC");
         cluster.token = token(&cluster, 300 * DAY);
         let real = (ms(&cluster.view(0)["time"]), Instant::now());
-        let (begin, file) = ((real.0 / DAY + 2) * DAY, cluster.path("offset"));
-        cluster.nodes.iter_mut().for_each(|node| node.offset_file = Some(file.clone()));
+        let begin = (real.0 / DAY + 2) * DAY;
         let mut pair = Pair { cluster, model: Model::new(begin), begin, real, reports: 0 };
         pair.outage_until(0, 10);
         pair
@@ -52,9 +50,8 @@ impl Pair {
     }
 
     fn set_clock(&mut self, to: u64) {
-        let (next, real) = (self.cluster.path("offset.next"), self.real.0 + self.real.1.elapsed().as_millis() as u64);
-        fs::write(&next, format!("+{}", (to - real) / 1_000)).expect("written");
-        fs::rename(next, self.cluster.path("offset")).expect("renamed");
+        let real = self.real.0 + self.real.1.elapsed().as_millis() as u64;
+        self.cluster.set_clock_offset(&format!("+{}", (to - real) / 1_000));
         self.model.sleep_until(to);
         self.model.wake();
     }
@@ -78,9 +75,9 @@ impl Pair {
 
     /// Does not wait for the nodes: the next request is the first that they get.
     fn outage_until(&mut self, day: u64, hour: u64) {
-        self.cluster.nodes.iter_mut().for_each(Node::kill);
+        self.cluster.kill_all();
         self.set_clock(self.at(day, hour));
-        self.cluster.nodes.iter_mut().for_each(Node::start);
+        self.cluster.start_all();
     }
 
     /// Adds a license for whole days, which are written as dates.
@@ -117,7 +114,7 @@ impl Pair {
         );
         wait_for(path, || {
             match exchange(self.cluster.nodes[1].api, "POST", path, &headers, body.to_string().as_bytes()) {
-                Ok(answer) if answer.status < 500 => Ok(()),
+                Ok(response) if response.status < 500 => Ok(()),
                 other => Err(format!("{other:?}")),
             }
         });
@@ -163,8 +160,8 @@ fn the_true_up_report_matches_the_model_after_a_renewal_an_outage_and_a_backlog(
 
     let [ca, file] = ["operator/ca.pem", "report.tar"].map(|name| pair.cluster.path(name).display().to_string());
     let from = timestamp(pair.begin).strftime("%F").to_string();
-    says(&pair.cluster.cli(&["report", "make", "--from", &from, "--out", &file]), 0, "");
-    says(&offline(&["report", "verify", &file, "--ca", &ca]), 0, "good");
+    pair.cluster.run(&format!("report make --from {from} --out {file}")).succeeds();
+    quartermaster(&format!("report verify {file} --ca {ca}")).run().succeeds().prints("good");
     let files = true_up::files(&fs::read(file).expect("saved"));
     assert_eq!(true_up::differences(&pair.model, &files), [""; 0]);
     let volume = ["40 100 0", "90 100 0", "65 70 0", "500 970 0", "500 70 430", "65 5070 0", "0 5070 0"];

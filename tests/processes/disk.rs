@@ -1,15 +1,15 @@
 //! Nodes on a very small file system: the low-space warning, deferred merges, and dropping old days to free space.
 
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
+use quartermaster_testkit::{Command, Process, Signal, skip, wait_for};
 use serde_json::{Value, json};
 
-use super::audit::says;
-use super::harness::{Cluster, offline};
-use super::node::{Node, signal, tail, wait_for};
+use crate::files::copy;
+use crate::harness::Cluster;
+use crate::node::{Node, quartermaster};
 
 const MB: u64 = 1 << 20;
 /// A node keeps an eighth of this free, and a merge leaves a sixteenth.
@@ -19,7 +19,7 @@ const ROWS: u64 = 400;
 
 /// A tmpfs in the mount namespace of a process that only waits. It is gone when that process and its users are.
 struct SmallDisk {
-    holder: Child,
+    _holder: Process,
     /// Where other processes find it.
     root: PathBuf,
 }
@@ -29,18 +29,22 @@ impl SmallDisk {
     fn under(node: &mut Node) -> Option<SmallDisk> {
         let place = node.data.with_extension("disk");
         fs::create_dir(&place).expect("made");
-        let script = format!(r#"mount -t tmpfs -o size={DISK_MB}m tmpfs "$0" && echo mounted && exec cat"#);
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--mount", "sh", "-c", &script]).arg(&place);
-        let holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare is installed");
-        let root = format!("/proc/{}/root{}", holder.id(), place.display()).into();
-        let mut disk = SmallDisk { holder, root };
-        if BufReader::new(disk.holder.stdout.take().expect("a pipe")).lines().next().is_none() {
-            eprintln!("skipped: this system allows no mount in a user namespace");
+        let mount = |then: &str| {
+            let script = format!(r#"mount -t tmpfs -o size={DISK_MB}m tmpfs "$0" && {then}"#);
+            Command::new("unshare").args("--map-root-user --mount sh -c").arg(script).arg(&place)
+        };
+        if !mount("true").run().is_success() {
+            skip("unshare", "the full-disk tests need to mount a file system in a user namespace");
             return None;
         }
+
+        let mut holder = mount("echo mounted && exec cat").stdin(Stdio::piped()).spawn();
+        assert_eq!(holder.read_line(), "mounted");
+        let root = format!("/proc/{}/root{}", holder.id(), place.display()).into();
+        let disk = SmallDisk { _holder: holder, root };
+
         node.stop();
-        assert!(Command::new("cp").arg("-a").arg(&node.data).arg(&disk.root).status().expect("cp runs").success());
+        copy(&node.data, &disk.root.join(&node.name));
         node.data = disk.root.join(&node.name);
         Some(disk)
     }
@@ -59,13 +63,6 @@ impl SmallDisk {
     }
 }
 
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        self.holder.kill().expect("a child can be killed");
-        self.holder.wait().expect("a child that ended");
-    }
-}
-
 /// Reports with these sequences, each of [`ROWS`] bytes.
 fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
     let mut random = 1_u64;
@@ -76,16 +73,10 @@ fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
     let mut name = || (0..100).map(&mut letter).collect::<String>();
     let rows: Vec<Value> = (0..ROWS).map(|_| json!({"bytes": 1, "source": name(), "host": name()})).collect();
     for sequence in sequences {
-        let answer = cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": sequence, "rows": rows}));
-        assert!(matches!(answer["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{answer}");
+        let response =
+            cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": sequence, "rows": rows}));
+        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
     }
-}
-
-fn wait_for_log(node: &Node, words: &str) {
-    wait_for(words, || {
-        let log = node.log_text();
-        if log.contains(words) { Ok(()) } else { Err(tail(&log)) }
-    });
 }
 
 /// Waits until the first node lists an item of this kind whose text has these words, or, without words, none.
@@ -101,7 +92,7 @@ fn wait_for_item(cluster: &Cluster, kind: &str, words: Option<&str>) {
     });
 }
 
-fn restart(cluster: &mut Cluster, index: usize, arguments: &[&str]) {
+fn crash_and_restart(cluster: &mut Cluster, index: usize, arguments: &[&str]) {
     let node = &mut cluster.nodes[index];
     node.kill();
     node.arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
@@ -113,44 +104,36 @@ fn restart(cluster: &mut Cluster, index: usize, arguments: &[&str]) {
 fn a_merge_waits_for_disk_space_while_the_node_keeps_serving() {
     let mut cluster = Cluster::licensed(1);
     let Some(disk) = SmallDisk::under(&mut cluster.nodes[0]) else { return };
-    restart(&mut cluster, 0, &[]);
+    crash_and_restart(&mut cluster, 0, &[]);
     // Tables are merged when they have 32 MB.
     report(&cluster, 1..351);
-    restart(&mut cluster, 0, &[]);
+    crash_and_restart(&mut cluster, 0, &[]);
     disk.leave(40);
     report(&cluster, 351..451);
-    wait_for_log(&cluster.nodes[0], "not enough disk space to merge the journal's files");
+    cluster.nodes[0].wait_for_log("not enough disk space to merge the journal's files");
     wait_for_item(&cluster, "merges_skipped", Some("n1"));
-    restart(&mut cluster, 0, &[]);
+    crash_and_restart(&mut cluster, 0, &[]);
     wait_for_item(&cluster, "merges_skipped", Some("n1"));
     report(&cluster, 451..452);
 
     disk.leave(60);
     wait_for_item(&cluster, "merges_skipped", None);
     assert_eq!(cluster.get(0, "/api/v1/slaves/s")["used_bytes"], 451 * ROWS);
-    says(&cluster.cli(&["journal", "verify"]), 0, "");
+    cluster.run("journal verify").succeeds();
 }
 
 /// Lets two nodes live through ten days of 2 MB each, and a late report. Returns the first record of each day and of the
 /// open one.
 fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
-    let (offset, next) = (cluster.path("offset"), cluster.path("offset.next"));
-    fs::write(&offset, "+0").expect("written");
-    for node in &mut cluster.nodes {
-        node.kill();
-        node.offset_file = Some(offset.clone());
-    }
+    cluster.kill_all();
+    cluster.set_clock_offset("+0");
     cluster.nodes[0].start();
-    restart(cluster, 1, &["--drop-when-full=false"]);
-    // Noon, so that no day ends by itself.
-    let time: quartermaster::client::types::Timestamp =
-        serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
-    let noon = 129_600 - time.millis() / 1_000 % 86_400;
+    crash_and_restart(cluster, 1, &["--drop-when-full=false"]);
+
     let (mut firsts, mut yesterday) = (Vec::new(), Value::Null);
     for day in 0..=10 {
         let before = cluster.view(0)["day"].clone();
-        fs::write(&next, format!("+{}", noon + day * 86_400)).expect("written");
-        fs::rename(&next, &offset).expect("renamed");
+        cluster.set_clock_offset(&format!("+{}d", day + 1));
         let today = wait_for("the next day", || {
             let view = cluster.view(0);
             if view["day"] == before { Err(view.to_string()) } else { Ok(view) }
@@ -175,7 +158,7 @@ fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
     let Some(disk) = SmallDisk::under(&mut cluster.nodes[1]) else { return };
     let firsts = ten_days(&mut cluster);
     let status =
-        |cluster: &Cluster, index, path: String| cluster.ask(index, "GET", &path, b"").expect("an answer").status;
+        |cluster: &Cluster, index, path: String| cluster.request(index, "GET", &path, b"").expect("a response").status;
     let has_day =
         |cluster: &Cluster, day: usize| status(cluster, 1, format!("/api/v1/journal/{}", firsts[day] + 1)) == 200;
     let audit = |cluster: &Cluster, index| {
@@ -190,55 +173,49 @@ fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
     wait_for_item(&cluster, "disk_fills_up", Some("and the node will stop"));
     let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();
     assert!(forecast["days_left"].as_u64().is_some_and(|days| (10..=22).contains(&days)), "{forecast}");
-    says(&cluster.cli(&["status"]), 0, "the disk of n2 is too small for");
-    wait_for_log(&cluster.nodes[1], "the disk is too small for the configured retention");
+    cluster.run("status").succeeds().prints("the disk of n2 is too small for");
+    cluster.nodes[1].wait_for_log("the disk is too small for the configured retention");
 
     disk.leave(28);
-    wait_for_log(&cluster.nodes[1], "drop_when_full is off");
+    cluster.nodes[1].wait_for_log("drop_when_full is off");
     // A restart changes what the log takes, so the disk fills afterwards, and at once as the node sees it.
     disk.leave(80);
-    restart(&mut cluster, 1, &[]);
-    signal(cluster.nodes[1].pid(), "STOP");
+    crash_and_restart(&mut cluster, 1, &[]);
+    cluster.nodes[1].signal(Signal::STOP);
     disk.leave(10);
-    signal(cluster.nodes[1].pid(), "CONT");
-    wait_for_log(&cluster.nodes[1], "would not free enough");
+    cluster.nodes[1].signal(Signal::CONT);
+    cluster.nodes[1].wait_for_log("would not free enough");
     assert!(has_day(&cluster, 0));
 
     disk.leave(28);
-    wait_for_log(&cluster.nodes[1], "the oldest usage records were dropped early");
+    cluster.nodes[1].wait_for_log("the oldest usage records were dropped early");
     wait_for("the room is free", || if disk.free() > 36 * MB { Ok(()) } else { Err(disk.free().to_string()) });
-    restart(&mut cluster, 1, &[]);
+    crash_and_restart(&mut cluster, 1, &[]);
     wait_for_item(&cluster, "dropped_for_room", Some("n2 keeps only 4 of 35 days"));
     assert_eq!([0, 5, 6, 9].map(|day| has_day(&cluster, day)), [false, false, true, true]);
     let (on_first, on_second) = (audit(&cluster, 0), audit(&cluster, 1));
     assert!(on_first.len() > 10 && on_second.starts_with(&on_first));
     let past = |index, day: usize| status(&cluster, index, format!("/api/v1/pools?at={}", firsts[day] + 20));
     assert_eq!([past(0, 2), past(1, 2), past(1, 7)], [200, 410, 200]);
-    says(&cluster.cli(&["journal", "verify"]), 0, "");
-    what_the_node_signs_is_complete(&mut cluster);
+    cluster.run("journal verify").succeeds();
+    assert_signed_output_is_complete(&mut cluster);
 }
 
 /// The second node's true-up report has the same days as that of the first, with the late report, and its backup and its
 /// chains are valid.
-fn what_the_node_signs_is_complete(cluster: &mut Cluster) {
-    let [ca, password, backup] =
-        ["operator/ca.pem", "password", "backup"].map(|name| cluster.path(name).display().to_string());
-    let on = |index: usize, arguments: &[&str]| {
-        let url = cluster.nodes[index].url();
-        offline(&[arguments, &["--addr", &url, "--user", "admin", "--password-file", &password, "--ca", &ca]].concat())
-    };
+fn assert_signed_output_is_complete(cluster: &mut Cluster) {
+    cluster.ca = Some(cluster.path("operator/ca.pem"));
     let first_day = cluster.get(0, "/api/v1/journal/1")["time"].as_str().expect("a time")[..10].to_owned();
     let [whole, short] = [0, 1].map(|index| {
         let report = cluster.path(&format!("report{index}.tar")).display().to_string();
-        says(&on(index, &["report", "make", "--from", &first_day, "--out", &report]), 0, "");
-        let days = Command::new("tar").args(["-xOf", &report, "days.csv"]).output().expect("tar runs");
-        String::from_utf8(days.stdout).expect("text")
+        cluster.run_at(&cluster.nodes[index], &format!("report make --from {first_day} --out {report}")).succeeds();
+        Command::new("tar").args(format!("-xOf {report} days.csv")).run().succeeds().stdout()
     });
     assert!(short == whole && short.contains(&format!(",{},", 25 * ROWS + 7)), "{whole}\n{short}");
-    says(&on(1, &["backup", "save", &backup]), 0, "saved");
+    cluster.run_at(&cluster.nodes[1], "backup save backup").succeeds().prints("saved");
     cluster.nodes[1].stop();
     let verified =
-        offline(&["journal", "verify", "--data-dir", &cluster.nodes[1].data.to_string_lossy(), "-o", "json"]);
-    let verified: Value = serde_json::from_slice(&verified.stdout).expect("JSON");
+        quartermaster(&format!("journal verify --data-dir {} -o json", cluster.nodes[1].data.display())).run();
+    let verified = verified.json();
     assert!(verified["dropped"].as_u64() > Some(6 * 25), "{verified}");
 }

@@ -4,13 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
+use quartermaster_testkit::{Signal, exchange, wait_for};
 use serde_json::json;
 
-use super::harness::Cluster;
-use super::node::{signal, wait_for};
-use super::wire::exchange;
-
-const POOL: &str = "auto_generated_pool_enterprise";
+use crate::harness::{Cluster, DEFAULT_POOL};
 
 #[test]
 fn every_node_accepts_writes_and_returns_the_same_state() {
@@ -21,17 +18,17 @@ fn every_node_accepts_writes_and_returns_the_same_state() {
             let bytes = 1_000 * (index as u64 + 1) + sequence;
             let body = json!({"slave": format!("SLAVE-{index}"), "sequence": sequence, "rows": [{"bytes": bytes}]})
                 .to_string();
-            let answer = cluster.ask(index, "POST", "/api/v1/usage", body.as_bytes()).expect("an answer");
-            assert_eq!(answer.expect_ok("usage")["results"][0]["status"], "accepted");
+            let response = cluster.request(index, "POST", "/api/v1/usage", body.as_bytes()).expect("a response");
+            assert_eq!(response.expect_ok("usage")["results"][0]["status"], "accepted");
             sum += bytes;
             // this node has applied it before it answered, and a linearizable read anywhere else sees it
             let other = (index + 1) % 3;
-            assert_eq!(cluster.get(other, &format!("/api/v1/pools/{POOL}"))["used_bytes"], sum);
-            let again = cluster.ask(other, "POST", "/api/v1/usage", body.as_bytes()).expect("an answer");
+            assert_eq!(cluster.get(other, &format!("/api/v1/pools/{DEFAULT_POOL}"))["used_bytes"], sum);
+            let again = cluster.request(other, "POST", "/api/v1/usage", body.as_bytes()).expect("a response");
             assert_eq!(again.expect_ok("usage")["results"][0]["status"], "duplicate");
         }
     }
-    assert_eq!(cluster.used(POOL), sum);
+    assert_eq!(cluster.used(DEFAULT_POOL), sum);
     cluster.wait_until_equal();
     let ids: Vec<u64> = cluster.nodes.iter().map(|node| node.id).collect();
     assert_eq!(ids, vec![1, 2, 3]);
@@ -65,13 +62,14 @@ impl Load {
                     let body = json!({"slave": slave, "sequence": sequence, "rows": [{"bytes": bytes}]}).to_string();
                     wait_for("a report is acknowledged", || {
                         let to = nodes[next % nodes.len()];
-                        let answer = exchange(to, "POST", "/api/v1/usage", &headers, body.as_bytes());
-                        let status = answer.as_ref().ok().map(|answer| answer.json()["results"][0]["status"].clone());
+                        let response = exchange(to, "POST", "/api/v1/usage", &headers, body.as_bytes());
+                        let status =
+                            response.as_ref().ok().map(|response| response.json()["results"][0]["status"].clone());
                         match status.as_ref().and_then(|status| status.as_str()) {
                             Some("accepted" | "duplicate") => Ok(()),
                             _ => {
                                 next += 1;
-                                Err(format!("{answer:?}"))
+                                Err(format!("{response:?}"))
                             }
                         }
                     });
@@ -112,7 +110,7 @@ fn expect_counted(cluster: &Cluster, sums: &[u64]) {
             assert_eq!(slave["used_bytes"], *sum, "client {client} at node {index}");
         }
     }
-    assert_eq!(cluster.used(POOL), sums.iter().sum::<u64>());
+    assert_eq!(cluster.used(DEFAULT_POOL), sums.iter().sum::<u64>());
 }
 
 #[test]
@@ -124,8 +122,7 @@ fn killing_the_leader_under_load_loses_and_duplicates_nothing() {
         let leader = cluster.leader();
         cluster.nodes[leader].kill();
         load.wait_for_progress();
-        cluster.nodes[leader].start();
-        cluster.wait_ready(leader);
+        cluster.restart(leader);
         load.wait_for_progress();
     }
     expect_counted(&cluster, &load.finish());
@@ -137,12 +134,8 @@ fn a_whole_cluster_that_was_killed_comes_back_by_itself() {
     let load = Load::start(&cluster, 2);
     for _ in 0..2 {
         load.wait_for_progress();
-        for node in &mut cluster.nodes {
-            node.kill();
-        }
-        for node in &mut cluster.nodes {
-            node.start();
-        }
+        cluster.kill_all();
+        cluster.start_all();
         for index in 0..3 {
             cluster.wait_ready(index);
         }
@@ -156,25 +149,25 @@ fn a_paused_leader_serves_no_stale_reads() {
     let mut cluster = Cluster::licensed(3);
     cluster.report("SLEEPER", 100);
     let old = cluster.leader();
-    signal(cluster.nodes[old].pid(), "STOP");
+    cluster.nodes[old].signal(Signal::STOP);
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
     let body = json!({"slave": "AWAKE", "sequence": 1, "rows": [{"bytes": 5}]}).to_string();
     let counted = wait_for("the others elect a leader", || {
         for index in &others {
-            match cluster.ask(*index, "POST", "/api/v1/usage", body.as_bytes()) {
-                Ok(answer) if answer.status == 200 => return Ok(answer.json()),
+            match cluster.request(*index, "POST", "/api/v1/usage", body.as_bytes()) {
+                Ok(response) if response.status == 200 => return Ok(response.json()),
                 _ => {}
             }
         }
         Err("no".to_owned())
     });
     assert!(matches!(counted["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{counted}");
-    signal(cluster.nodes[old].pid(), "CONT");
-    let answer = wait_for("the sleeper answers", || {
-        let answer = cluster.ask(old, "GET", &format!("/api/v1/pools/{POOL}"), b"")?;
-        if answer.status == 200 { Ok(answer) } else { Err(format!("{answer:?}")) }
+    cluster.nodes[old].signal(Signal::CONT);
+    let response = wait_for("the sleeper answers", || {
+        let response = cluster.request(old, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}"), b"")?;
+        if response.status == 200 { Ok(response) } else { Err(format!("{response:?}")) }
     });
-    assert_eq!(answer.json()["used_bytes"], 105, "a linearizable read after an acknowledged write");
+    assert_eq!(response.json()["used_bytes"], 105, "a linearizable read after an acknowledged write");
     cluster.wait_until_equal();
 }
 
@@ -187,18 +180,17 @@ fn without_a_quorum_nothing_is_acknowledged_and_only_stale_reads_work() {
         cluster.nodes[index].kill();
     }
     let body = json!({"slave": "ONE", "sequence": 999, "rows": [{"bytes": 1}]}).to_string();
-    let answer = cluster.ask(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("an answer in time");
-    assert!(matches!(answer.status, 503 | 504), "{answer:?}");
-    assert!(matches!(answer.header("quartermaster-write"), Some("not-done" | "unknown")), "{}", answer.head);
-    let fresh = cluster.ask(leader, "GET", &format!("/api/v1/pools/{POOL}"), b"").expect("an answer in time");
+    let response = cluster.request(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("a response in time");
+    assert!(matches!(response.status, 503 | 504), "{response:?}");
+    assert!(matches!(response.header("quartermaster-write"), Some("not-done" | "unknown")), "{}", response.head);
+    let fresh =
+        cluster.request(leader, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}"), b"").expect("a response in time");
     assert!(matches!(fresh.status, 503 | 504), "{fresh:?}");
-    let stale = cluster.ask(leader, "GET", &format!("/api/v1/pools/{POOL}?consistency=stale"), b"");
-    assert_eq!(stale.expect("an answer").expect_ok("stale")["used_bytes"], 10);
-    for node in cluster.nodes.iter_mut().filter(|node| !node.is_running()) {
-        node.start();
-    }
+    let stale = cluster.request(leader, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}?consistency=stale"), b"");
+    assert_eq!(stale.expect("a response").expect_ok("stale")["used_bytes"], 10);
+    cluster.start_all();
     cluster.report("ONE", 20);
-    let used = cluster.used(POOL);
+    let used = cluster.used(DEFAULT_POOL);
     assert!(used == 30 || used == 31, "the unacknowledged report counts once or not at all: {used}");
 }
 
@@ -209,7 +201,7 @@ fn clusters_of_one_and_of_five_nodes_work() {
     one.nodes[0].kill();
     one.nodes[0].start();
     one.wait_ready(0);
-    assert_eq!(one.used(POOL), 42);
+    assert_eq!(one.used(DEFAULT_POOL), 42);
     drop(one);
 
     let mut five = Cluster::licensed(5);
@@ -219,13 +211,11 @@ fn clusters_of_one_and_of_five_nodes_work() {
         five.nodes[leader].kill();
         five.report("MANY", 1);
     }
-    for node in five.nodes.iter_mut().filter(|node| !node.is_running()) {
-        node.start();
-    }
+    five.start_all();
     for index in 0..5 {
         five.wait_ready(index);
     }
-    assert_eq!(five.used(POOL), 3);
+    assert_eq!(five.used(DEFAULT_POOL), 3);
     five.wait_until_equal();
 }
 
@@ -235,10 +225,8 @@ fn a_stopping_node_transfers_leadership_and_exits_cleanly() {
     let load = Load::start(&cluster, 2);
     load.wait_for_progress();
     let leader = cluster.leader();
-    let status = cluster.nodes[leader].stop();
-    assert!(status.success(), "{status:?}: {}", cluster.nodes[leader].log_text());
+    cluster.nodes[leader].stop().succeeds();
     load.wait_for_progress();
-    cluster.nodes[leader].start();
-    cluster.wait_ready(leader);
+    cluster.restart(leader);
     expect_counted(&cluster, &load.finish());
 }

@@ -1,15 +1,19 @@
 //! Helpers that copy, list and damage the files of stopped nodes.
 
 use std::fs::{self, OpenOptions};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-/// Copies the data directory of a node that does not run. Files stay sparse.
+use quartermaster_testkit::Command;
+
+/// Copies a directory that no process is writing to. Sparse files stay sparse.
 pub(crate) fn copy(from: &Path, to: &Path) {
-    let copied =
-        Command::new("cp").args(["--recursive", "--sparse=always", "--no-target-directory"]).args([from, to]).status();
-    assert!(copied.expect("cp runs").success(), "{} is copied", from.display());
+    Command::new("cp").args("--archive --sparse=always --no-target-directory").arg(from).arg(to).run().succeeds();
+}
+
+/// Searches binary data. A plain loop would take seconds for each data directory in a debug build.
+pub(crate) fn contains_text(bytes: &[u8], text: &str) -> bool {
+    memchr::memmem::find(bytes, text.as_bytes()).is_some()
 }
 
 /// Every file under a folder.

@@ -3,30 +3,43 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
 
+use quartermaster_testkit::{Command, Output, Response, exchange, noon_zone, temp_dir, wait_for};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::node::{Node, binary, tail, wait_for};
-use super::wire::{Answer, exchange};
+use crate::node::{Node, quartermaster};
 
 pub(crate) const ADMIN: &str = "admin";
 pub(crate) const PASSWORD: &str = "correct horse 7 battery";
 
-/// Some nodes that are one cluster.
+/// The pool of all slaves that no other pool lists.
+pub(crate) const DEFAULT_POOL: &str = "auto_generated_pool_enterprise";
+
 pub(crate) struct Cluster {
-    pub(crate) folder: TempDir,
+    // The nodes come first, so that they are killed before their files are removed.
     pub(crate) nodes: Vec<Node>,
+    /// The working directory of all commands. It contains `operator`, `password` and the data directories.
+    pub(crate) folder: TempDir,
+    /// The administrator's token, which HTTP requests use.
     pub(crate) token: String,
+    /// The file with the administrator's password, which commands use.
+    pub(crate) password_file: PathBuf,
+    /// The CA certificate that commands trust, if any.
+    pub(crate) ca: Option<PathBuf>,
     sequence: u64,
 }
 
 impl Cluster {
-    /// Makes and starts `count` voters. No license yet.
+    /// Starts `count` voters without a license, in a time zone where it is about noon.
     pub(crate) fn start(count: usize) -> Cluster {
+        Cluster::start_in_zone(count, &noon_zone())
+    }
+
+    /// Like [`Cluster::start`], for tests that set the nodes' clocks themselves.
+    pub(crate) fn start_in_zone(count: usize, zone: &str) -> Cluster {
         let mut cluster = Cluster::empty();
-        cluster.init(false);
+        cluster.init(false, zone);
         cluster.token = cluster.login(0);
         for _ in 1..count {
             let index = cluster.join();
@@ -35,17 +48,19 @@ impl Cluster {
         cluster
     }
 
-    /// One node whose API speaks TLS; only commands connect to it.
+    /// Starts one node whose API uses TLS. Only commands can connect to it, and they need `--ca operator/ca.pem`.
     pub(crate) fn encrypted() -> Cluster {
         let mut cluster = Cluster::empty();
-        cluster.init(true);
+        cluster.init(true, &noon_zone());
         cluster
     }
 
-    fn empty() -> Cluster {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        fs::write(folder.path().join("password"), format!("{PASSWORD}\n")).expect("a password file");
-        Cluster { folder, nodes: Vec::new(), token: String::new(), sequence: 0 }
+    /// Returns a cluster without nodes.
+    pub(crate) fn empty() -> Cluster {
+        let folder = temp_dir();
+        let password_file = folder.path().join("password");
+        fs::write(&password_file, format!("{PASSWORD}\n")).expect("cannot write the password");
+        Cluster { nodes: Vec::new(), folder, token: String::new(), password_file, ca: None, sequence: 0 }
     }
 
     /// Like [`Cluster::start`], with a license that gives the stack `enterprise` 10 TB a day.
@@ -59,36 +74,29 @@ impl Cluster {
         self.folder.path().join(name)
     }
 
-    fn init(&mut self, encrypted: bool) {
-        let mut node = Node::new(self.folder.path(), "n1");
+    fn init(&mut self, encrypted: bool, zone: &str) {
+        let mut node = self.new_node("n1");
         node.encrypted = encrypted;
-        let output = Command::new(binary())
-            .args(["cluster", "init", "--name", "test", "--zone", "Etc/UTC", "--node-name", "n1", "--admin", ADMIN])
-            .args(["--peer", &node.peer.to_string(), "--api", &node.url()])
-            .args(["--host", "127.0.0.1", "--data-dir"])
-            .arg(&node.data)
-            .arg("--operator-dir")
-            .arg(self.path("operator"))
-            .arg("--admin-password-file")
-            .arg(self.path("password"))
-            .output()
-            .expect("the binary under test runs");
-        assert!(output.status.success(), "cluster init: {output:?}");
-        node.start();
         node.id = 1;
+        self.anonymous("cluster init --name test --host 127.0.0.1 --operator-dir operator")
+            .args(format!("--zone {zone} --admin {ADMIN} --admin-password-file password"))
+            .args(node.setup_flags())
+            .run()
+            .succeeds();
+
+        node.start();
+        node.wait_ready();
         self.nodes.push(node);
-        self.wait_ready(0);
     }
 
-    /// Joins a fresh node as a learner; returns its index in `nodes`.
+    /// Joins a fresh node as a learner, and returns its index in `nodes`.
     pub(crate) fn join(&mut self) -> usize {
         let names = (self.nodes.len() + 1..).map(|number| format!("n{number}"));
         let name = names.into_iter().find(|name| !self.path(name).exists()).expect("there are enough numbers");
         let mut node = Node::new(self.folder.path(), &name);
         let ticket = self.path(&format!("{name}.ticket"));
         self.ticket(&ticket);
-        let output = self.join_with(&ticket, &node);
-        assert!(output.status.success(), "cluster join: {output:?}");
+        self.join_with(&ticket, &node).succeeds();
         node.start();
         self.nodes.push(node);
         let index = self.nodes.len() - 1;
@@ -97,126 +105,172 @@ impl Cluster {
         index
     }
 
-    /// Writes a ticket.
+    /// Writes a join ticket to `path`.
     pub(crate) fn ticket(&self, path: &Path) {
-        let operator = self.path("operator");
-        let output = self.cli(&[
-            "cluster",
-            "ticket",
-            "--operator-dir",
-            &operator.to_string_lossy(),
-            "--out",
-            &path.to_string_lossy(),
-            "--host",
-            "127.0.0.1",
-        ]);
-        assert!(output.status.success(), "cluster ticket: {output:?}");
+        self.command("cluster ticket --operator-dir operator --host 127.0.0.1 --out").arg(path).run().succeeds();
     }
 
     /// Tries to join with a ticket.
     pub(crate) fn join_with(&self, ticket: &Path, node: &Node) -> Output {
-        Command::new(binary())
-            .args(["cluster", "join", "--ticket"])
-            .arg(ticket)
-            .arg("--data-dir")
-            .arg(&node.data)
-            .args(["--node-name", &node.name, "--peer", &node.peer.to_string()])
-            .args(["--api", &node.url()])
-            .output()
-            .expect("the binary under test runs")
+        quartermaster("cluster join --ticket").arg(ticket).args(node.setup_flags()).run()
     }
 
-    /// A node that is no member yet, for trying to join.
+    /// Returns a node that has its own ports, but is not a member and has no data yet.
     pub(crate) fn new_node(&self, name: &str) -> Node {
         Node::new(self.folder.path(), name)
     }
 
     pub(crate) fn promote(&self, index: usize) {
-        let output = self.cli(&["cluster", "promote", &self.nodes[index].id.to_string()]);
-        assert!(output.status.success(), "cluster promote: {output:?}");
+        self.run(&format!("cluster promote {}", self.nodes[index].id)).succeeds();
     }
 
-    /// Runs a client command against every node that runs.
-    pub(crate) fn cli(&self, arguments: &[&str]) -> Output {
-        let addresses: Vec<String> =
-            self.nodes.iter().filter(|node| node.is_running()).map(|node| node.url()).collect();
-        Command::new(binary())
-            .args(arguments)
-            .args(["--addr", &addresses.join(","), "--user", ADMIN, "--password-file"])
-            .arg(self.path("password"))
-            .stdin(Stdio::null())
-            .output()
-            .expect("the binary under test runs")
+    /// Runs a command line as the administrator.
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str) -> Output {
+        self.command(line).run()
     }
 
+    /// Like [`Cluster::run`], but contacts only one node.
+    #[track_caller]
+    pub(crate) fn run_at(&self, node: &Node, line: &str) -> Output {
+        self.command(line).env("QUARTERMASTER_ADDR", node.url()).run()
+    }
+
+    /// Returns the command that [`Cluster::run`] would run.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        self.as_admin(quartermaster(line))
+    }
+
+    /// Returns a command that runs in the cluster's folder, without an address or credentials.
+    pub(crate) fn anonymous(&self, line: &str) -> Command {
+        self.in_folder(quartermaster(line))
+    }
+
+    /// Points a command at the running nodes, with the administrator's password.
+    pub(crate) fn as_admin(&self, command: Command) -> Command {
+        self.connected(command).env("QUARTERMASTER_USER", ADMIN).env("QUARTERMASTER_PASSWORD_FILE", &self.password_file)
+    }
+
+    /// Points a command at the running nodes, with the token in `file`.
+    pub(crate) fn with_token(&self, file: &str, command: Command) -> Command {
+        self.connected(command).env("QUARTERMASTER_TOKEN_FILE", file)
+    }
+
+    /// Makes a command run in the cluster's folder, with `home` in that folder as its home directory.
+    pub(crate) fn in_folder(&self, command: Command) -> Command {
+        command.current_dir(&self.folder).env("HOME", self.path("home"))
+    }
+
+    fn connected(&self, mut command: Command) -> Command {
+        if let Some(ca) = &self.ca {
+            command = command.env("QUARTERMASTER_CA", ca);
+        }
+
+        let urls: Vec<String> = self.nodes.iter().filter(|node| node.is_running()).map(Node::url).collect();
+        self.in_folder(command).env("QUARTERMASTER_ADDR", urls.join(","))
+    }
+
+    #[track_caller]
     pub(crate) fn wait_ready(&self, index: usize) {
-        let node = &self.nodes[index];
-        wait_for(&format!("{} is ready", node.name), || {
-            node.ready().map_err(|why| format!("{why}\n{}", tail(&node.log_text())))
-        });
+        self.nodes[index].wait_ready();
+    }
+
+    /// Starts the nodes that are not running, and does not wait for them.
+    pub(crate) fn start_all(&mut self) {
+        self.nodes.iter_mut().filter(|node| !node.is_running()).for_each(Node::start);
+    }
+
+    pub(crate) fn kill_all(&mut self) {
+        self.nodes.iter_mut().for_each(Node::kill);
+    }
+
+    /// Starts a node and waits until it is ready. If it is running, it is first shut down cleanly.
+    #[track_caller]
+    pub(crate) fn restart(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        if node.is_running() {
+            node.stop().succeeds();
+        }
+        node.start();
+        node.wait_ready();
+    }
+
+    /// Shifts the clocks of all nodes by an offset such as `+48h`. The first call takes effect when a node next starts,
+    /// and later calls take effect at once.
+    pub(crate) fn set_clock_offset(&mut self, offset: &str) {
+        // The file is replaced atomically, because the nodes read it all the time.
+        let file = self.path("offset");
+        fs::write(self.path("offset.next"), offset).expect("cannot write the offset");
+        fs::rename(self.path("offset.next"), &file).expect("cannot replace the offset");
+
+        for node in &mut self.nodes {
+            node.offset_file = Some(file.clone());
+        }
     }
 
     fn login(&self, index: usize) -> String {
         let body = json!({"username": ADMIN, "password": PASSWORD}).to_string();
         wait_for("login", || {
-            let answer = self.nodes[index].ask("POST", "/api/v1/login", "none", body.as_bytes())?;
-            answer.json()["token"].as_str().map(str::to_owned).ok_or_else(|| format!("{answer:?}"))
+            let response = self.nodes[index].request("POST", "/api/v1/login", "none", body.as_bytes())?;
+            response.json()["token"].as_str().map(str::to_owned).ok_or_else(|| format!("{response:?}"))
         })
     }
 
-    /// One answer of one node.
-    pub(crate) fn ask(&self, index: usize, method: &str, path: &str, body: &[u8]) -> Result<Answer, String> {
-        self.nodes[index].ask(method, path, &self.token, body)
+    /// Sends one request to one node, as the administrator.
+    pub(crate) fn request(&self, index: usize, method: &str, path: &str, body: &[u8]) -> Result<Response, String> {
+        self.nodes[index].request(method, path, &self.token, body)
     }
 
-    /// The JSON of a GET that must work.
+    /// Returns the JSON of a GET that must succeed. Retries while the node is unavailable.
+    #[track_caller]
     pub(crate) fn get(&self, index: usize, path: &str) -> Value {
         wait_for(&format!("GET {path} at {}", self.nodes[index].name), || {
-            let answer = self.ask(index, "GET", path, b"")?;
-            if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
+            let response = self.request(index, "GET", path, b"")?;
+            if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
         })
         .expect_ok(path)
     }
 
-    /// The first answer of a running node that is no 503 or 504.
-    pub(crate) fn ask_any(&self, method: &str, path: &str, body: &[u8]) -> Result<Answer, String> {
+    /// Tries each running node, and returns the first response that is not a 503 or 504.
+    pub(crate) fn request_any(&self, method: &str, path: &str, body: &[u8]) -> Result<Response, String> {
         let mut last = "no node runs".to_owned();
         for (index, _) in self.nodes.iter().enumerate().filter(|(_, node)| node.is_running()) {
-            match self.ask(index, method, path, body) {
-                Ok(answer) if !matches!(answer.status, 503 | 504) => return Ok(answer),
-                Ok(answer) => last = format!("{answer:?}"),
+            match self.request(index, method, path, body) {
+                Ok(response) if !matches!(response.status, 503 | 504) => return Ok(response),
+                Ok(response) => last = format!("{response:?}"),
                 Err(error) => last = error,
             }
         }
         Err(last)
     }
 
-    /// A write that must succeed on some node, sent again until it does.
+    /// Sends a write that must succeed. Retries while no node is available.
+    #[track_caller]
     pub(crate) fn write(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = body.to_string();
-        wait_for(&format!("{method} {path}"), || self.ask_any(method, path, body.as_bytes())).expect_ok(path)
+        wait_for(&format!("{method} {path}"), || self.request_any(method, path, body.as_bytes())).expect_ok(path)
     }
 
     pub(crate) fn view(&self, index: usize) -> Value {
         self.get(index, "/api/v1/cluster")
     }
 
-    /// The index of the leader, once a running node knows a leader that runs.
+    /// Waits until a running node is known as the leader, and returns its index.
     pub(crate) fn leader(&self) -> usize {
         wait_for("a leader", || {
             let running = || self.nodes.iter().enumerate().filter(|(_, node)| node.is_running());
             for (index, _) in running() {
-                let answer = self.ask(index, "GET", "/api/v1/cluster", b"")?;
-                let leader = answer.json()["leader"].as_u64();
+                let response = self.request(index, "GET", "/api/v1/cluster", b"")?;
+                let leader = response.json()["leader"].as_u64();
                 if let Some((found, _)) = running().find(|(_, node)| Some(node.id) == leader) {
                     return Ok(found);
                 }
             }
-            Err("nobody knows one".to_owned())
+            Err("no running node is known as the leader".to_owned())
         })
     }
 
-    /// A running node that does not lead.
+    /// Returns the index of a running node that is not the leader.
     pub(crate) fn follower(&self) -> usize {
         let leader = self.leader();
         self.nodes
@@ -227,13 +281,13 @@ impl Cluster {
             .expect("a cluster with a follower")
     }
 
-    /// Reports `bytes` for `slave` to any node that answers; they count exactly once.
+    /// Reports `bytes` for `slave` to any available node. They are counted exactly once.
     pub(crate) fn report(&mut self, slave: &str, bytes: u64) {
         self.sequence += 1;
         let body = json!({"slave": slave, "sequence": self.sequence, "rows": [{"bytes": bytes, "sourcetype": "test"}]});
-        let answer = self.write("POST", "/api/v1/usage", &body);
-        let status = answer["results"][0]["status"].as_str().unwrap_or("none");
-        assert!(matches!(status, "accepted" | "duplicate"), "{answer}");
+        let response = self.write("POST", "/api/v1/usage", &body);
+        let status = response["results"][0]["status"].as_str().unwrap_or("none");
+        assert!(matches!(status, "accepted" | "duplicate"), "{response}");
     }
 
     /// Sends a report of many rows, each with a long name of its own.
@@ -242,40 +296,42 @@ impl Cluster {
         let rows: Vec<Value> =
             (0..rows).map(|row| json!({"bytes": bytes, "source": format!("source {row:060}")})).collect();
         let body = json!({"slave": slave, "sequence": self.sequence, "rows": rows});
-        let answer = self.write("POST", "/api/v1/usage", &body);
-        assert!(matches!(answer["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{answer}");
+        let response = self.write("POST", "/api/v1/usage", &body);
+        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
     }
 
-    /// Signs a license with an issuer key that is made and trusted on first use; its document.
+    /// Returns a license with this daily quota for the stack `enterprise`.
     pub(crate) fn signed_license(&self, quota: &str) -> Vec<u8> {
         self.signed(&json!({"label": quota, "stack": "enterprise", "quota": quota, "owner": "the tests"}))
     }
 
-    /// The same for any claims.
-    pub(crate) fn signed(&self, content: &Value) -> Vec<u8> {
-        let (key, claims, out) = (self.path("issuer.pem"), self.path("claims.json"), self.path("signed.license"));
-        if !key.exists() {
-            let output = offline(&["license", "keygen", "--out", &key.to_string_lossy()]);
-            assert!(output.status.success(), "{output:?}");
-            let public = fs::read_to_string(self.path("issuer.pem.pub")).expect("keygen writes the public half");
+    /// Returns a native license with these claims.
+    pub(crate) fn signed(&self, claims: &Value) -> Vec<u8> {
+        self.signed_as("native", claims).into_bytes()
+    }
+
+    /// Signs a license and saves it as `signed.license`. The issuer's key is created and trusted on first use.
+    pub(crate) fn signed_as(&self, format: &str, claims: &Value) -> String {
+        if !self.path("issuer.pem").exists() {
+            self.anonymous("license keygen --out issuer.pem").run().succeeds();
+            let public = fs::read_to_string(self.path("issuer.pem.pub")).expect("cannot read the public key");
             self.write("POST", "/api/v1/keys", &json!({"public_key": public, "label": "test issuer"}));
         }
-        fs::write(&claims, content.to_string()).expect("a claims file");
-        let [key, claims, out] = [key, claims, out].map(|path| path.to_string_lossy().into_owned());
-        let output =
-            offline(&["license", "sign", "--format", "native", "--key", &key, "--claims", &claims, "--out", &out]);
-        assert!(output.status.success(), "{output:?}");
-        fs::read(&out).expect("a signed license")
+
+        fs::write(self.path("claims.json"), claims.to_string()).expect("cannot write the claims");
+        let sign = format!("license sign --format {format} --key issuer.pem --claims claims.json --out signed.license");
+        self.anonymous(&sign).run().succeeds();
+        fs::read_to_string(self.path("signed.license")).expect("cannot read the license")
     }
 
     pub(crate) fn install(&self, document: &[u8]) {
         let headers = format!("Authorization: Bearer {}\r\nContent-Type: text/plain\r\n", self.token);
-        let answer = wait_for("a license is installed", || {
-            let answer = exchange(self.nodes[0].api, "POST", "/api/v1/licenses", &headers, document);
-            let answer = answer.map_err(|error| error.to_string())?;
-            if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
+        let response = wait_for("a license is installed", || {
+            let response = exchange(self.nodes[0].api, "POST", "/api/v1/licenses", &headers, document);
+            let response = response.map_err(|error| error.to_string())?;
+            if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
         });
-        answer.expect_ok("installing a license");
+        response.expect_ok("installing a license");
     }
 
     /// Waits until every running node has the same digest at the same position, and returns both.
@@ -284,13 +340,15 @@ impl Cluster {
             let running: Vec<usize> = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_running()).collect();
             let mut least = u64::MAX;
             for index in &running {
-                let view = self.ask(*index, "GET", "/api/v1/cluster", b"")?.json();
+                let view = self.request(*index, "GET", "/api/v1/cluster", b"")?.json();
                 least = least.min(view["applied_seq"].as_u64().ok_or_else(|| format!("{view}"))?);
             }
             let mut digests = Vec::new();
             for index in &running {
-                let answer = self.ask(*index, "GET", &format!("/api/v1/journal/digest?seq={least}"), b"")?;
-                digests.push(answer.json()["digest"].as_str().map(str::to_owned).ok_or_else(|| format!("{answer:?}"))?);
+                let response = self.request(*index, "GET", &format!("/api/v1/journal/digest?seq={least}"), b"")?;
+                digests.push(
+                    response.json()["digest"].as_str().map(str::to_owned).ok_or_else(|| format!("{response:?}"))?,
+                );
             }
             digests.dedup();
             match &digests[..] {
@@ -300,20 +358,16 @@ impl Cluster {
         })
     }
 
-    /// Checks that every running node says the same about a pool, and returns the pool's used bytes.
+    /// Checks that every running node has the same view of a pool, and returns the pool's used bytes.
     pub(crate) fn used(&self, pool: &str) -> u64 {
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_running());
-        let mut answers: Vec<Value> = running.map(|index| self.get(index, &format!("/api/v1/pools/{pool}"))).collect();
-        answers.dedup();
-        assert_eq!(answers.len(), 1, "nodes answer differently: {answers:?}");
-        let used = answers[0]["used_bytes"].as_u64().expect("used_bytes is a number");
-        let slaves = answers[0]["slaves_used_bytes"].as_object().expect("slaves_used_bytes is an object");
-        assert_eq!(used, slaves.values().filter_map(Value::as_u64).sum::<u64>(), "the sum of {}", answers[0]);
+        let mut responses: Vec<Value> =
+            running.map(|index| self.get(index, &format!("/api/v1/pools/{pool}"))).collect();
+        responses.dedup();
+        assert_eq!(responses.len(), 1, "nodes answer differently: {responses:?}");
+        let used = responses[0]["used_bytes"].as_u64().expect("used_bytes is a number");
+        let slaves = responses[0]["slaves_used_bytes"].as_object().expect("slaves_used_bytes is an object");
+        assert_eq!(used, slaves.values().filter_map(Value::as_u64).sum::<u64>(), "the sum of {}", responses[0]);
         used
     }
-}
-
-/// Runs a command that needs no cluster.
-pub(crate) fn offline(arguments: &[&str]) -> Output {
-    Command::new(binary()).args(arguments).stdin(Stdio::null()).output().expect("the binary under test runs")
 }

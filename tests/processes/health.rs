@@ -1,22 +1,21 @@
 //! Health reporting while nodes are killed, partitioned or removed, and under many clients.
 
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
 
+use quartermaster_testkit::{Command, Signal, exchange, wait_for};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
-use super::harness::Cluster;
-use super::node::{Node, binary, signal, wait_for};
-use super::wire::exchange;
+use crate::harness::Cluster;
+use crate::node::{Node, quartermaster};
 
 /// More than the usual soft limit of open files.
 const CLIENTS: usize = 1_100;
 
 /// A page of the metrics port: status and text. An error while the port is not open yet.
 fn try_metrics_port(node: &Node, path: &str) -> Result<(u16, String), String> {
-    let answer = exchange(node.metrics, "GET", path, "", b"").map_err(|error| error.to_string())?;
-    Ok((answer.status, String::from_utf8_lossy(&answer.body).into_owned()))
+    let response = exchange(node.metrics, "GET", path, "", b"").map_err(|error| error.to_string())?;
+    Ok((response.status, response.text()))
 }
 
 fn metrics_port(node: &Node, path: &str) -> (u16, String) {
@@ -25,7 +24,7 @@ fn metrics_port(node: &Node, path: &str) -> (u16, String) {
 
 /// The value of a metric without labels.
 fn metric(node: &Node, name: &str) -> f64 {
-    let (_, text) = metrics_port(node, "/metrics");
+    let text = node.scrape();
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
     value.unwrap_or_else(|| panic!("no {name} in {text}"))
 }
@@ -60,10 +59,9 @@ fn every_health_response_shows_a_lost_majority_until_it_is_back() {
     assert_eq!(metrics_port(node, "/livez").0, 200, "a restart would not help");
     assert_eq!(metric(node, "quartermaster_raft_has_leader"), 0.0);
     assert!(metric(node, "quartermaster_raft_quorum_lost_seconds") > 0.0);
-    let output = cluster.cli(&["status"]);
-    assert_eq!(output.status.code(), Some(5), "{output:?}");
+    cluster.run("status").exits(5);
     wait_for("the others are shown as down", || {
-        let view = cluster.ask(last, "GET", "/api/v1/cluster?consistency=stale", b"")?.json();
+        let view = cluster.request(last, "GET", "/api/v1/cluster?consistency=stale", b"")?.json();
         let members = view["members"].as_array().expect("members");
         let right = members.iter().all(|member| (member["down_since"] == Value::Null) == (member["id"] == node.id));
         if right { Ok(()) } else { Err(view.to_string()) }
@@ -82,8 +80,8 @@ fn every_health_response_shows_a_lost_majority_until_it_is_back() {
     cluster.write("PUT", "/api/v1/roles/reader", &json!({"rights": ["view"]}));
     let node = &cluster.nodes[last];
     wait_for("metrics and status say that all is well", || {
-        let (leader, status) = (metric(node, "quartermaster_raft_has_leader"), cluster.cli(&["status"]));
-        if leader > 0.0 && status.status.success() { Ok(()) } else { Err(format!("leader {leader}, {status:?}")) }
+        let (leader, status) = (metric(node, "quartermaster_raft_has_leader"), cluster.run("status"));
+        if leader > 0.0 && status.is_success() { Ok(()) } else { Err(format!("leader {leader}, {status:?}")) }
     });
     wait_for_majority_warnings(node, 2);
 }
@@ -94,24 +92,23 @@ fn a_partitioned_node_fails_fast_and_still_serves_stale_reads() {
     // Longer than any client here waits.
     cluster.nodes[2].stop();
     cluster.nodes[2].arguments = ["--request-timeout-ms", "600000"].map(str::to_owned).into();
-    cluster.nodes[2].start();
-    cluster.wait_ready(2);
+    cluster.restart(2);
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     wait_not_ready(&cluster.nodes[2], "no majority has confirmed a leader for ");
     wait_for_majority_warnings(&cluster.nodes[2], 1);
 
-    let write = cluster.ask(2, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#).expect("an answer");
+    let write = cluster.request(2, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#).expect("a response");
     assert_eq!(write.status, 503, "{write:?}");
     assert!(write.head.to_lowercase().contains("quartermaster-write: not-done"), "{}", write.head);
-    let status = |path| cluster.ask(2, "GET", path, b"").expect("an answer").status;
+    let status = |path| cluster.request(2, "GET", path, b"").expect("a response").status;
     assert_eq!(["/api/v1/roles", "/api/v1/roles?consistency=stale"].map(status), [503, 200]);
     let file = cluster.path("stale.backup");
-    let saved = cluster.cli(&["backup", "save", "--stale", file.to_str().expect("a path")]);
-    assert!(saved.status.success() && file.exists(), "{saved:?}");
+    let saved = cluster.run(&format!("backup save --stale {}", file.display()));
+    assert!(saved.is_success() && file.exists(), "{saved:?}");
 
     cluster.nodes[0].start();
     cluster.wait_ready(2);
-    assert_eq!(cluster.ask(2, "GET", "/api/v1/roles/reader", b"").expect("an answer").status, 404);
+    assert_eq!(cluster.request(2, "GET", "/api/v1/roles/reader", b"").expect("a response").status, 404);
 }
 
 /// Waits until each of these nodes says of itself what a write through it gets.
@@ -119,7 +116,7 @@ fn expect_writes(cluster: &Cluster, nodes: &[usize], works: bool) {
     for &index in nodes {
         let node = &cluster.nodes[index];
         wait_for(&format!("{} takes writes: {works}", node.name), || {
-            let written = cluster.ask(index, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#)?.status;
+            let written = cluster.request(index, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#)?.status;
             let (ready, has_leader) =
                 (try_metrics_port(node, "/readyz")?.0, metric(node, "quartermaster_raft_has_leader"));
             let agree = [written < 300, ready == 200, has_leader > 0.0] == [works; 3];
@@ -134,30 +131,28 @@ fn readiness_matches_the_result_of_a_write_under_every_fault() {
     let (frozen, killed) = (cluster.leader(), cluster.follower());
     let last = 3 - frozen - killed;
     expect_writes(&cluster, &[0, 1, 2], true);
-    signal(cluster.nodes[frozen].pid(), "STOP");
+    cluster.nodes[frozen].signal(Signal::STOP);
     expect_writes(&cluster, &[killed, last], true);
     cluster.nodes[killed].kill();
     expect_writes(&cluster, &[last], false);
-    signal(cluster.nodes[frozen].pid(), "CONT");
+    cluster.nodes[frozen].signal(Signal::CONT);
     expect_writes(&cluster, &[frozen, last], true);
     cluster.nodes[killed].start();
     expect_writes(&cluster, &[0, 1, 2], true);
     let removed = cluster.follower();
     let id = cluster.nodes[removed].id.to_string();
     wait_for("a dry run that sees all members up", || {
-        let tried = cluster.cli(&["--dry-run", "cluster", "remove", &id]);
-        if tried.status.success() { Ok(()) } else { Err(format!("{tried:?}")) }
+        cluster.run(&format!("--dry-run cluster remove {id}")).into_result()
     });
     expect_writes(&cluster, &[0, 1, 2], true);
-    let output = cluster.cli(&["cluster", "remove", "--yes", &id]);
-    assert!(output.status.success(), "{output:?}");
+    cluster.run(&format!("cluster remove --yes {id}")).succeeds();
     expect_writes(&cluster, &[removed], false);
 }
 
 #[test]
 fn a_node_waiting_for_its_peers_is_alive_but_not_ready() {
     let mut cluster = Cluster::start(3);
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.kill_all();
     cluster.nodes[0].start();
     wait_not_ready(&cluster.nodes[0], "it is catching up with the other nodes");
     assert_eq!(metrics_port(&cluster.nodes[0], "/livez").0, 200);
@@ -167,8 +162,7 @@ fn a_node_waiting_for_its_peers_is_alive_but_not_ready() {
 fn a_removed_node_is_not_ready_and_says_that_it_was_removed() {
     let cluster = Cluster::start(3);
     let follower = &cluster.nodes[cluster.follower()];
-    let output = cluster.cli(&["cluster", "remove", "--yes", &follower.id.to_string()]);
-    assert!(output.status.success(), "{output:?}");
+    cluster.run(&format!("cluster remove --yes {}", follower.id)).succeeds();
     wait_not_ready(follower, "this node was removed from the cluster");
     assert_eq!(metrics_port(follower, "/livez").0, 200);
 }
@@ -177,10 +171,10 @@ fn a_removed_node_is_not_ready_and_says_that_it_was_removed() {
 fn an_unreachable_node_does_not_disrupt_the_others() {
     let mut cluster = Cluster::start(3);
     let hidden = cluster.leader();
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.kill_all();
     // the others go on connecting to its old port
     cluster.nodes[hidden].peer = cluster.new_node("spare").peer;
-    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.start_all();
     for index in (0..3).filter(|&index| index != hidden) {
         cluster.wait_ready(index);
     }
@@ -198,8 +192,8 @@ fn a_node_survives_more_clients_than_the_default_open_file_limit() {
     let clients: Vec<TcpStream> = to.iter().filter_map(|to| TcpStream::connect(to).ok()).collect();
     assert_eq!(clients.len(), CLIENTS);
     cluster.report("busy", 10);
-    let stopped = cluster.nodes[0].stop();
-    assert!(stopped.success(), "it writes its databases at the end: {}", cluster.nodes[0].log_text());
+    // It writes its databases at the end.
+    cluster.nodes[0].stop().succeeds();
     drop(clients);
 }
 
@@ -207,35 +201,27 @@ fn a_node_survives_more_clients_than_the_default_open_file_limit() {
 fn every_http_version_is_served_and_plain_http_on_a_tls_port_gets_a_hint() {
     let cluster = Cluster::encrypted();
     let (ca, url) = (cluster.path("operator").join("ca.pem"), cluster.nodes[0].url());
-    let curl = |arguments: &[&str]| {
-        let output = Command::new("curl")
-            .args(["--silent", "--show-error", "--max-time", "60", "--write-out", "\n%{http_code}", "--cacert"])
-            .arg(&ca)
-            .args(arguments)
-            .output()
-            .expect("curl runs");
-        assert!(output.status.success(), "{arguments:?}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
+    let curl = |line: &str| {
+        let flags = r"--disable --silent --show-error --max-time 60 --write-out \n%{http_code} --cacert";
+        Command::new("curl").args(flags).arg(&ca).args(line).run().succeeds().stdout()
     };
     for version in ["--http1.0", "--http1.1", "--http2"] {
-        for head in [&["--head"][..], &[]] {
-            let answer = curl(&[&[version, &format!("{url}/readyz")], head].concat());
-            assert!(answer.ends_with("\n200"), "{version} {head:?}: {answer}");
+        for head in ["--head", ""] {
+            let response = curl(&format!("{version} {url}/readyz {head}"));
+            assert!(response.ends_with("\n200"), "{version} {head:?}: {response}");
         }
     }
-    let plain = curl(&[&format!("http://{}/readyz", cluster.nodes[0].api)]);
+    let plain = curl(&format!("http://{}/readyz", cluster.nodes[0].api));
     assert!(plain.ends_with("\n400") && plain.contains("https"), "{plain}");
-    let tunnel = exchange(cluster.nodes[0].metrics, "CONNECT", "example.test:443", "", b"").expect("an answer");
+    let tunnel = exchange(cluster.nodes[0].metrics, "CONNECT", "example.test:443", "", b"").expect("a response");
     assert!((400..500).contains(&tunnel.status), "{tunnel:?}");
 }
 
 #[test]
 fn plain_http_needs_no_ca_certificates() {
     let cluster = Cluster::start(1);
-    let output = Command::new(binary())
-        .args(["health", "livez", "--addr", &format!("http://{}", cluster.nodes[0].metrics)])
-        .envs([("SSL_CERT_FILE", cluster.path("none.pem")), ("SSL_CERT_DIR", cluster.path("none"))])
-        .output()
-        .expect("it runs");
-    assert!(output.status.success(), "{output:?}");
+    quartermaster(&format!("health livez --addr http://{}", cluster.nodes[0].metrics))
+        .envs(&[("SSL_CERT_FILE", cluster.path("none.pem")), ("SSL_CERT_DIR", cluster.path("none"))])
+        .run()
+        .succeeds();
 }

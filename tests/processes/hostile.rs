@@ -4,14 +4,13 @@
 use std::fs;
 
 use quartermaster::signing::MAX_DOCUMENT_BYTES;
+use quartermaster_testkit::{exchange, wait_for};
 
-use super::harness::Cluster;
-use super::node::wait_for;
-use super::wire::exchange;
+use crate::harness::Cluster;
 
 /// How much memory a node may take for one text, in KB: 96 times the longest text. A JSON value takes up to 32 bytes
 /// for two that are sent, and a text is in memory as a body, as a form and as a document.
-const MOST_KB: u64 = 96 * (MAX_DOCUMENT_BYTES as u64 >> 10);
+const MAX_GROWTH_KB: u64 = 96 * (MAX_DOCUMENT_BYTES as u64 >> 10);
 
 /// A text and what it is.
 struct Text {
@@ -63,10 +62,15 @@ fn texts() -> Vec<Text> {
     ]
 }
 
+/// Encodes every byte, which makes the largest possible form.
+fn percent_encode(text: &str) -> String {
+    text.bytes().map(percent_encoding::percent_encode_byte).collect()
+}
+
 /// The requests that bring the text to each API.
 fn requests(text: &str) -> Vec<(&'static str, &'static str, &'static str, Vec<u8>)> {
     let json = serde_json::json!({ "license": text }).to_string();
-    let encoded: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let encoded = percent_encode(text);
     vec![
         ("POST", "/api/v1/licenses", "text/plain", text.as_bytes().to_vec()),
         ("POST", "/services/licenser/licenses", "", format!("name=a.lic&payload={encoded}").into_bytes()),
@@ -88,21 +92,21 @@ fn hostile_licenses_use_bounded_memory() {
             let kind = if kind.is_empty() { String::new() } else { format!("Content-Type: {kind}\r\n") };
             let headers = format!("Authorization: Bearer {}\r\n{kind}", cluster.token);
             let before = forget_peak(&cluster);
-            let answer = wait_for("an answer", || {
-                let answer = exchange(cluster.nodes[0].api, method, path, &headers, &body);
-                answer.map_err(|error| error.to_string())
+            let response = wait_for("a response", || {
+                let response = exchange(cluster.nodes[0].api, method, path, &headers, &body);
+                response.map_err(|error| error.to_string())
             });
-            let grown = kilobytes(&cluster, "VmHWM:").saturating_sub(before);
+            let grown = cluster.nodes[0].memory_kb("VmHWM").saturating_sub(before);
             // what Elasticsearch answers to a license that nobody signed is a 200 that says so
-            let invalid = String::from_utf8_lossy(&answer.body).contains("\"license_status\":\"invalid\"");
-            assert!((400..500).contains(&answer.status) || invalid, "{what}: {method} {path}: {answer:?}");
-            assert!(grown <= MOST_KB, "{what}: {method} {path} took {grown} KB, at most {MOST_KB}");
+            let invalid = response.text().contains("\"license_status\":\"invalid\"");
+            assert!((400..500).contains(&response.status) || invalid, "{what}: {method} {path}: {response:?}");
+            assert!(grown <= MAX_GROWTH_KB, "{what}: {method} {path} took {grown} KB, at most {MAX_GROWTH_KB}");
             if grown > worst.0 {
                 worst = (grown, format!("{what}: {method} {path}"));
             }
         }
     }
-    eprintln!("the most was {} KB of {MOST_KB}: {}", worst.0, worst.1);
+    eprintln!("the most was {} KB of {MAX_GROWTH_KB}: {}", worst.0, worst.1);
     assert_eq!(cluster.get(0, "/api/v1/licenses"), before, "nothing was installed");
 }
 
@@ -110,11 +114,5 @@ fn hostile_licenses_use_bounded_memory() {
 fn forget_peak(cluster: &Cluster) -> u64 {
     let file = format!("/proc/{}/clear_refs", cluster.nodes[0].pid());
     fs::write(file, "5").expect("a process may clear what is its own user's");
-    kilobytes(cluster, "VmRSS:")
-}
-
-fn kilobytes(cluster: &Cluster, name: &str) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", cluster.nodes[0].pid())).expect("the node runs");
-    let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("a running process has a size");
-    line.trim().trim_end_matches(" kB").parse().expect("a size is a number")
+    cluster.nodes[0].memory_kb("VmRSS")
 }

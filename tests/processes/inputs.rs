@@ -2,13 +2,13 @@
 //! terminal.
 
 use std::fs;
-use std::process::{Command, Output, Stdio};
 
+use quartermaster_testkit::Output;
 use serde_json::{Value, json};
 
-use crate::harness::{ADMIN, Cluster};
-use crate::node::binary;
-use crate::source_mocks::Mocks;
+use crate::harness::Cluster;
+use crate::node::quartermaster_after;
+use crate::source_mocks::license_servers;
 
 /// Commands that read `FILE`.
 const READERS: [&str; 19] = [
@@ -34,16 +34,8 @@ const READERS: [&str; 19] = [
 ];
 
 /// Runs a command as the administrator, with at most 1 GB of address space.
-pub(super) fn limited(cluster: &Cluster, line: &str) -> Output {
-    let mut command = Command::new("sh");
-    command.args(["-c", "ulimit -v 1000000; exec \"$0\" \"$@\"", binary()]).args(line.split(' '));
-    command.env_clear().current_dir(cluster.path("")).stdin(Stdio::null());
-    command.env("QUARTERMASTER_ADDR", cluster.nodes[0].url()).env("QUARTERMASTER_USER", ADMIN);
-    command.env("QUARTERMASTER_PASSWORD_FILE", "password").output().expect("it runs")
-}
-
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+fn limited(cluster: &Cluster, line: &str) -> Output {
+    cluster.as_admin(quartermaster_after("ulimit -v 1000000", line)).run()
 }
 
 #[test]
@@ -51,8 +43,8 @@ fn no_command_reads_an_endless_file_to_its_end() {
     let cluster = Cluster::start(1);
     for line in READERS {
         let output = limited(&cluster, &line.replace("FILE", "/dev/zero"));
-        let text = said(&output);
-        assert!(matches!(output.status.code(), Some(1 | 2 | 6)), "{line}: {output:?}");
+        let text = output.text();
+        assert!(matches!(output.code(), Some(1 | 2 | 6)), "{line}: {output:?}");
         assert!(!text.contains("memory") && !text.contains("Usage:"), "{line}: {text}");
     }
 }
@@ -73,12 +65,12 @@ fn no_error_repeats_a_secret() {
     ] {
         fs::write(cluster.path("secret"), &content).unwrap();
         for line in READERS {
-            let text = said(&limited(&cluster, &line.replace("FILE", "secret")));
-            assert!(!text.contains(SECRET) && !text.contains(&in_bytes), "{line} with {content}: {text}");
+            limited(&cluster, &line.replace("FILE", "secret")).does_not_print(SECRET).does_not_print(&in_bytes);
         }
     }
-    let text = said(&limited(&cluster, &format!("pool list --token-file {}", cluster.token)));
-    assert!(text.contains("looks like a token") && !text.contains(&cluster.token), "{text}");
+    limited(&cluster, &format!("pool list --token-file {}", cluster.token))
+        .prints("looks like a token")
+        .does_not_print(&cluster.token);
 }
 
 #[test]
@@ -94,29 +86,27 @@ fn oversized_input_is_rejected_before_any_change() {
         (format!("keys = [{}]", "{a=0},".repeat(1_000_000)), "tables and lists"),
     ] {
         fs::write(cluster.path("big.toml"), content).unwrap();
-        let output = limited(&cluster, "config apply big.toml");
-        assert!(output.status.code() == Some(2) && said(&output).contains(refusal), "{refusal}: {output:?}");
+        limited(&cluster, "config apply big.toml").exits(2).prints(refusal);
     }
     fs::write(cluster.path("big.json"), format!("[{}0]", "{\"a\":0},".repeat(2_000_000))).unwrap();
-    assert!(said(&limited(&cluster, "usage report --file big.json")).contains("more than 500000 reports"));
+    limited(&cluster, "usage report --file big.json").prints("more than 500000 reports");
     let report = |rows: usize| format!("{{\"slave\":\"a\",\"rows\":[{}]}}", vec!["{\"bytes\":1}"; rows].join(","));
     for (content, refusal) in
         [(report(5_000_000), "report 1: larger than"), (report(10_000).repeat(201), "2000000 rows")]
     {
         fs::write(cluster.path("big.json"), content).unwrap();
-        assert!(said(&limited(&cluster, "usage report --file big.json")).contains(refusal), "{refusal}");
+        limited(&cluster, "usage report --file big.json").prints(refusal);
     }
 }
 
 #[test]
 fn a_response_of_many_small_objects_takes_little_memory() {
-    let (cluster, mocks) = (Cluster::start(1), Mocks::start());
+    let (cluster, mocks) = (Cluster::start(1), license_servers());
     for kind in ["splunk", "elastic", "redis"] {
         let source =
             format!("[[source]]\nname = 'a'\nkind = '{kind}'\nurl = 'http://{}/dense/'\nzone = 'UTC'", mocks.address);
         fs::write(cluster.path("agent.toml"), source).unwrap();
-        let output = limited(&cluster, "source check --config agent.toml");
-        assert!(output.status.code() == Some(5) && said(&output).contains("the response has no"), "{output:?}");
+        limited(&cluster, "source check --config agent.toml").exits(5).prints("the response has no");
     }
 }
 
@@ -131,7 +121,7 @@ fn control_characters_in_a_record_are_escaped() {
     );
     let page = cluster.get(0, "/api/v1/journal?kind=report_usage");
     for format in ["table", "json"] {
-        let text = said(&limited(&cluster, &format!("journal show {} -o {format}", page["records"][0]["seq"])));
+        let text = limited(&cluster, &format!("journal show {} -o {format}", page["records"][0]["seq"])).text();
         assert!(text.contains("a\\u009b2J\\u202eb") && !text.contains(['\u{9b}', '\u{202e}']), "{text}");
         assert_eq!(serde_json::from_str::<Value>(&text).unwrap()["events"][0]["epoch"], epoch);
     }

@@ -6,29 +6,23 @@ use crate::harness::Cluster;
 
 const GUID: &str = "6A4D2A0C-1111-4222-8333-444455556666";
 
-fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
-    let output = cluster.cli(&[arguments, &["-o", "json"]].concat());
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
-    serde_json::from_slice(&output.stdout).unwrap_or_default()
-}
-
 #[test]
 fn a_source_name_is_never_resolved_as_a_label() {
     let mut cluster = Cluster::licensed(1);
     cluster.report(GUID, 1);
-    json(&cluster, &["slave", "edit", GUID, "--label", "lm1"]);
-    let created = json(&cluster, &["user", "create", "w", "--role", "reporter", "--source", "lm1", "--no-password"]);
+    cluster.run(&format!("slave edit {GUID} --label lm1")).succeeds();
+    let created = cluster.run("user create w --role reporter --source lm1 --no-password -o json").succeeds().json();
     assert_eq!((&created["source"], &created["slave"]), (&json!("lm1"), &Value::Null));
-    assert_eq!(json(&cluster, &["user", "edit", "w", "--no-source"])["source"], Value::Null);
-    assert_eq!(json(&cluster, &["user", "edit", "w", "--source", "lm2"])["source"], "lm2");
+    assert_eq!(cluster.run("user edit w --no-source -o json").succeeds().json()["source"], Value::Null);
+    assert_eq!(cluster.run("user edit w --source lm2 -o json").succeeds().json()["source"], "lm2");
     let file = cluster.path("users.toml");
     std::fs::write(cluster.path("secret"), "correct horse battery").unwrap();
     for (user, source, stored) in [("w", "", Value::Null), ("w", "lm1", json!("lm1")), ("new", "lm1", json!("lm1"))] {
         std::fs::write(&file, format!("[users.{user}]\nsource = \"{source}\"\npassword_file = \"secret\"\n")).unwrap();
-        json(&cluster, &["config", "apply", file.to_str().unwrap()]);
-        assert_eq!(json(&cluster, &["user", "show", user])["source"], stored);
+        cluster.run(&format!("config apply {}", file.display())).succeeds();
+        assert_eq!(cluster.run(&format!("user show {user} -o json")).succeeds().json()["source"], stored);
     }
-    let exported = String::from_utf8(cluster.cli(&["config", "export"]).stdout).unwrap();
+    let exported = cluster.run("config export").stdout();
     assert_eq!(exported.matches("source = \"lm1\"").count(), 2, "{exported}");
 }
 
@@ -37,24 +31,24 @@ fn commands_accept_a_label_unless_it_is_ambiguous_or_matches_an_id() {
     let mut cluster = Cluster::licensed(1);
     for (slave, label) in [(GUID, "web-1"), ("b", "twin"), ("c", "twin"), ("d", "b")] {
         cluster.report(slave, 5 << 20);
-        json(&cluster, &["slave", "edit", slave, "--label", label]);
+        cluster.run(&format!("slave edit {slave} --label {label}")).succeeds();
     }
-    assert_eq!(json(&cluster, &["slave", "show", "web-1"])["slave"], GUID);
-    assert_eq!(json(&cluster, &["slave", "show", "b"])["slave"], "b");
-    assert_eq!(["twin", "nobody"].map(|name| cluster.cli(&["slave", "show", name]).status.code()), [Some(2), Some(7)]);
+    assert_eq!(cluster.run("slave show web-1 -o json").succeeds().json()["slave"], GUID);
+    assert_eq!(cluster.run("slave show b -o json").succeeds().json()["slave"], "b");
+    assert_eq!(["twin", "nobody"].map(|name| cluster.run(&format!("slave show {name}")).code()), [Some(2), Some(7)]);
     assert_eq!(
-        json(&cluster, &["pool", "create", "one", "--quota", "1GB", "--slave", "web-1,new"])["slaves"],
+        cluster.run("pool create one --quota 1GB --slave web-1,new -o json").succeeds().json()["slaves"],
         json!([GUID, "new"])
     );
-    json(&cluster, &["pool", "create", "two", "--quota", "1GB"]);
-    assert_eq!(json(&cluster, &["slave", "move", "web-1", "d", "--to", "two"])["slaves"], json!([GUID, "d"]));
+    cluster.run("pool create two --quota 1GB").succeeds();
+    assert_eq!(cluster.run("slave move web-1 d --to two -o json").succeeds().json()["slaves"], json!([GUID, "d"]));
     cluster.report(GUID, 3 << 20);
-    for line in [&["pool", "show", "two"][..], &["usage", "history", "--top", "--pool", "two"]] {
-        let text = String::from_utf8(cluster.cli(line).stdout).unwrap();
+    for line in ["pool show two", "usage history --top --pool two"] {
+        let text = cluster.run(line).stdout();
         assert!(text.lines().any(|line| line.starts_with("web-1") && line.contains("3 MB")), "{text}");
     }
-    assert_eq!(json(&cluster, &["license", "show", "10TB"])["label"], "10TB");
-    assert_eq!(json(&cluster, &["key", "show", "test issuer"])["label"], "test issuer");
-    json(&cluster, &["token", "create", "--label", "ci"]);
-    assert_eq!([(); 2].map(|()| cluster.cli(&["token", "revoke", "ci"]).status.code()), [Some(0), Some(7)]);
+    assert_eq!(cluster.run("license show 10TB -o json").succeeds().json()["label"], "10TB");
+    assert_eq!(cluster.run("key show 'test issuer' -o json").succeeds().json()["label"], "test issuer");
+    cluster.run("token create --label ci").succeeds();
+    assert_eq!([(); 2].map(|()| cluster.run("token revoke ci").code()), [Some(0), Some(7)]);
 }

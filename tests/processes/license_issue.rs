@@ -2,38 +2,22 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Output, Stdio};
 
+use quartermaster_testkit::Output;
 use serde_json::{Value, json};
 
 use crate::harness::{ADMIN, Cluster, PASSWORD};
 use crate::licensed::{customer, license};
-use crate::node::binary;
 
 const KEY: &str = ".config/quartermaster/issuer.pem";
 
-/// Prepares `license issue` for a user whose home directory is `home`.
-fn command(cluster: &Cluster, user: &str, home: &str, flags: &str) -> Command {
-    let mut command = Command::new(binary());
-    command.args(["license", "issue", "-o", "json", "--addr", &cluster.nodes[0].url(), "--user", user]);
-    command.arg("--password-file").arg(cluster.path("password")).args(flags.split_whitespace());
-    command.env_clear().env("HOME", cluster.path(home)).stdin(Stdio::null());
-    command
-}
-
-fn run(cluster: &Cluster, user: &str, home: &str, flags: &str) -> Output {
-    command(cluster, user, home, flags).output().expect("the binary under test runs")
+/// Runs `license issue` for a user whose home directory is `home`.
+fn issue_as(cluster: &Cluster, user: &str, home: &str, flags: &str) -> Output {
+    cluster.command(&format!("license issue -o json --user {user} {flags}")).env("HOME", cluster.path(home)).run()
 }
 
 fn issue(cluster: &Cluster, home: &str, flags: &str) -> Value {
-    let output = run(cluster, ADMIN, home, flags);
-    assert!(output.status.success(), "{flags}: {output:?}");
-    serde_json::from_slice(&output.stdout).expect("JSON")
-}
-
-fn assert_fails(output: &Output, code: i32, message: &str) {
-    assert_eq!(output.status.code(), Some(code), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+    issue_as(cluster, ADMIN, home, flags).succeeds().json()
 }
 
 fn seats(cluster: &Cluster, seat_type: &str) -> Value {
@@ -73,7 +57,7 @@ fn sets_the_amount_instead_of_adding_to_it() {
     assert_eq!(seats(&cluster, "sim"), 5);
     assert_eq!(cluster.get(0, &format!("/api/v1/sessions/{session}"))["state"], "held");
 
-    assert!(cluster.cli(&["license", "revoke", "local-seats-sim", "--series", "--yes"]).status.success());
+    cluster.run("license revoke local-seats-sim --series --yes").succeeds();
     issue(&cluster, "laptop", "--seats sim=3");
     assert_eq!(seats(&cluster, "sim"), 3);
 }
@@ -95,9 +79,9 @@ fn dry_runs_and_invalid_amounts_change_nothing() {
     assert_eq!(issue(&cluster, "home", "--seats sim=4 --dry-run")["items"][0]["action"], "created");
     assert!(!cluster.path("home").exists());
     for flags in ["", "--seats sim", "--seats sim=0", "--seats =4", "--seats a=1,a=2", "--quota 0", "--quota x"] {
-        assert_eq!(run(&cluster, ADMIN, "home", flags).status.code(), Some(2), "{flags}");
+        issue_as(&cluster, ADMIN, "home", flags).exits(2);
     }
-    assert!(!run(&cluster, ADMIN, "home", "--quota 1GB --seats sim=9999999999").status.success());
+    issue_as(&cluster, ADMIN, "home", "--quota 1GB --seats sim=9999999999").fails();
     assert!(!cluster.path("home").join(KEY).exists());
     assert_eq!((count(&cluster, "licenses"), count(&cluster, "keys")), (0, 0));
 
@@ -111,12 +95,12 @@ fn dry_runs_and_invalid_amounts_change_nothing() {
 fn a_distrusted_or_damaged_key_is_reported_and_kept() {
     let cluster = Cluster::start(1);
     let key = issue(&cluster, "home", "--seats sim=4")["key"]["id"].clone();
-    assert!(cluster.cli(&["key", "distrust", key.as_str().unwrap(), "--yes"]).status.success());
-    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 6, "is no longer trusted");
+    cluster.run(&format!("key distrust {} --yes", key.as_str().unwrap())).succeeds();
+    issue_as(&cluster, ADMIN, "home", "--seats sim=4").exits(6).prints_to_stderr("is no longer trusted");
 
     let file = cluster.path("home").join(KEY);
     fs::write(&file, "not a key").unwrap();
-    assert_fails(&run(&cluster, ADMIN, "home", "--seats sim=4"), 2, "issuer.pem");
+    issue_as(&cluster, ADMIN, "home", "--seats sim=4").exits(2).prints_to_stderr("issuer.pem");
     assert_eq!(fs::read_to_string(&file).unwrap(), "not a key");
 
     fs::remove_file(&file).unwrap();
@@ -133,12 +117,12 @@ fn missing_rights_are_named_and_an_administrator_can_trust_the_key() {
         cluster.write("POST", "/api/v1/users", &json!({"name": name, "password": PASSWORD, "roles": [name]}));
     }
     let file = cluster.path("home").join(KEY);
-    assert_fails(&run(&cluster, "reader", "home", "--seats sim=4"), 4, "`install_licenses`");
+    issue_as(&cluster, "reader", "home", "--seats sim=4").exits(4).prints_to_stderr("`install_licenses`");
     assert!(!file.exists());
 
-    assert_fails(&run(&cluster, "installer", "home", "--seats sim=4"), 4, "`manage_trust`");
-    assert!(cluster.cli(&["key", "trust", &format!("{}.pub", file.display())]).status.success());
-    assert!(run(&cluster, "installer", "home", "--seats sim=4").status.success());
+    issue_as(&cluster, "installer", "home", "--seats sim=4").exits(4).prints_to_stderr("`manage_trust`");
+    cluster.run(&format!("key trust {}.pub", file.display())).succeeds();
+    issue_as(&cluster, "installer", "home", "--seats sim=4").succeeds();
     assert_eq!(seats(&cluster, "sim"), 4);
 }
 
@@ -146,10 +130,9 @@ fn missing_rights_are_named_and_an_administrator_can_trust_the_key() {
 fn licenses_of_other_issuers_are_left_alone() {
     let cluster = customer(1);
     cluster.install(&cluster.signed_license("10GB"));
-    let output = run(&cluster, ADMIN, "home", "--quota 5GB");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("the total is 15 GB per day"), "{output:?}");
+    issue_as(&cluster, ADMIN, "home", "--quota 5GB").prints_to_stderr("the total is 15 GB per day");
     assert_eq!(cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"], 15_u64 << 30);
 
     license(&cluster, &json!({}));
-    assert_fails(&run(&cluster, ADMIN, "home", "--seats solver=4"), 6, "a vendor licenses this seat type");
+    issue_as(&cluster, ADMIN, "home", "--seats solver=4").exits(6).prints_to_stderr("a vendor licenses this seat type");
 }

@@ -1,21 +1,20 @@
 //! Signed licenses on real nodes, tested with Elasticsearch's own clients and an independently written issuer.
 
-use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
+use quartermaster_testkit::Command;
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, offline};
-use super::vendor;
+use crate::harness::Cluster;
+use crate::node::quartermaster;
+use crate::vendor;
 
 /// An issuer key of the kind, made by the binary under test and trusted; its private half's file.
 fn issuer(cluster: &Cluster, algorithm: &str) -> String {
     let key = cluster.path(&format!("{algorithm}.pem")).to_string_lossy().into_owned();
-    let output = offline(&["license", "keygen", "--algorithm", algorithm, "--out", &key]);
-    assert!(output.status.success(), "{output:?}");
+    quartermaster(&format!("license keygen --algorithm {algorithm} --out {key}")).run().succeeds();
     let public = fs::read_to_string(format!("{key}.pub")).expect("keygen writes the public half");
     cluster.write("POST", "/api/v1/keys", &json!({"public_key": public, "label": algorithm}));
     key
@@ -24,14 +23,14 @@ fn issuer(cluster: &Cluster, algorithm: &str) -> String {
 /// The document that another issuer's script signs with openssl.
 fn signed_elsewhere(key: &str, spec: &Value, version: u32) -> String {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/elastic_sign.py");
-    let output = Command::new("python3")
+    Command::new("python3")
         .arg(script)
-        .args([key, &spec.to_string(), &version.to_string()])
-        .env("PYTHONDONTWRITEBYTECODE", "1")
-        .output()
-        .expect("python3 runs");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("is text")
+        .arg(key)
+        .arg(spec.to_string())
+        .arg(version.to_string())
+        .run()
+        .succeeds()
+        .stdout()
 }
 
 #[test]
@@ -45,8 +44,7 @@ fn elasticsearchs_own_clients_work_while_a_node_is_down() {
         let environment = [("QM_RSA_KEY", key.as_str()), ("QM_TOKEN", token.as_str()), ("QM_TRIAL", trial)];
         vendor::run(package, "elastic.py", &cluster, &environment);
     }
-    cluster.nodes[follower].start();
-    cluster.wait_ready(follower);
+    cluster.restart(follower);
     cluster.wait_until_equal();
     let shown: Vec<Value> = (0..3).map(|index| cluster.get(index, "/_license")).collect();
     assert!(shown.iter().all(|one| *one == shown[0] && one["license"]["type"] == "basic"), "{shown:?}");
@@ -82,19 +80,18 @@ fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
         });
         let document = signed_elsewhere(&key, &spec, version);
         fs::write(&path, &document).expect("a file");
-        let inspected = offline(&["license", "inspect", &file, "--key", &format!("{key}.pub"), "-o", "json"]);
-        assert!(inspected.status.success(), "{inspected:?}");
+        quartermaster(&format!("license inspect {file} --key {key}.pub -o json")).run().succeeds();
         let forged = document.replacen("\"max_nodes\": 7", "\"max_nodes\": 8", 1);
         assert_ne!(forged, document);
-        let answer =
+        let response =
             cluster.write("PUT", "/_license?acknowledge=true", &serde_json::from_str(&forged).expect("is JSON"));
-        assert_eq!(answer, json!({"acknowledged": true, "license_status": "invalid"}));
+        assert_eq!(response, json!({"acknowledged": true, "license_status": "invalid"}));
         fs::write(&path, &forged).expect("a file");
-        let inspected = offline(&["license", "inspect", &file, "--key", &format!("{key}.pub"), "-o", "json"]);
-        assert_ne!(inspected.status.code(), Some(0), "{inspected:?}");
-        let answer =
+        let inspected = quartermaster(&format!("license inspect {file} --key {key}.pub -o json")).run();
+        assert_ne!(inspected.code(), Some(0), "{inspected:?}");
+        let response =
             cluster.write("PUT", "/_license?acknowledge=true", &serde_json::from_str(&document).expect("is JSON"));
-        assert_eq!(answer, json!({"acknowledged": true, "license_status": "valid"}), "version {version}");
+        assert_eq!(response, json!({"acknowledged": true, "license_status": "valid"}), "version {version}");
         assert_eq!(cluster.get(0, "/_license")["license"]["uid"], format!("independent {version}"));
         fs::write(&path, &document).expect("a file");
     }
@@ -102,14 +99,13 @@ fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
     let all = cluster.get(0, "/api/v1/licenses");
     let shown = all["items"].as_array().and_then(|items| items.iter().find(|item| item["format"] == "elastic"));
     let id = shown.expect("it is listed like any other")["id"].as_str().expect("an id").to_owned();
-    let revoked = cluster.cli(&["license", "revoke", &id, "--yes"]);
-    assert!(revoked.status.success(), "{revoked:?}");
+    cluster.run(&format!("license revoke {id} --yes")).succeeds();
     assert_eq!(cluster.get(0, "/_license")["license"]["type"], "basic");
     let document = fs::read_to_string(&path).expect("a file");
-    let answer = cluster.write("PUT", "/_license?acknowledge=true", &serde_json::from_str(&document).expect("is JSON"));
-    assert_eq!(answer, json!({"acknowledged": true, "license_status": "invalid"}));
-    let added = cluster.cli(&["license", "add", &file]);
-    assert!(!added.status.success() && String::from_utf8_lossy(&added.stderr).contains("revoked"), "{added:?}");
+    let response =
+        cluster.write("PUT", "/_license?acknowledge=true", &serde_json::from_str(&document).expect("is JSON"));
+    assert_eq!(response, json!({"acknowledged": true, "license_status": "invalid"}));
+    cluster.run(&format!("license add {file}")).fails().prints_to_stderr("revoked");
 }
 
 /// A node without a majority answers when the timeout ends that the client gave it: not before, and not only when the
@@ -125,17 +121,17 @@ fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
     let document = signed_elsewhere(&key, &spec, 5);
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let ask = |method: &str, path: &str, body: &str| {
+    let request = |method: &str, path: &str, body: &str| {
         let begun = Instant::now();
-        let answer = cluster.ask(0, method, path, body.as_bytes()).expect("an answer");
-        assert_eq!(answer.status, 503, "{method} {path}: {answer:?}");
-        let kind = answer.json()["error"]["type"].as_str().unwrap_or_default().to_owned();
+        let response = cluster.request(0, method, path, body.as_bytes()).expect("a response");
+        assert_eq!(response.status, 503, "{method} {path}: {response:?}");
+        let kind = response.json()["error"]["type"].as_str().unwrap_or_default().to_owned();
         (begun.elapsed(), kind)
     };
     let long = Duration::from_secs(3);
-    let ask = &ask;
+    let request = &request;
     let (short, waited): (Vec<_>, _) = thread::scope(|scope| {
-        let last = scope.spawn(|| ask("GET", "/_license?master_timeout=3s", "").0);
+        let last = scope.spawn(|| request("GET", "/_license?master_timeout=3s", "").0);
         let asked = [
             ("GET", "master_timeout=400ms"),
             ("GET", "master_timeout=400000micros"),
@@ -146,10 +142,10 @@ fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
         ];
         let asked = asked.map(|(method, times)| {
             let body = if method == "GET" { "" } else { document.as_str() };
-            scope.spawn(move || (method, times, ask(method, &format!("/_license?{times}"), body)))
+            scope.spawn(move || (method, times, request(method, &format!("/_license?{times}"), body)))
         });
-        let asked = asked.into_iter().map(|one| one.join().expect("an answer")).collect();
-        (asked, last.join().expect("an answer"))
+        let asked = asked.into_iter().map(|one| one.join().expect("a response")).collect();
+        (asked, last.join().expect("a response"))
     });
     assert!(waited >= long, "{waited:?}");
     for (method, unit, (took, kind)) in short {
@@ -158,7 +154,7 @@ fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
         assert!(known.contains(&kind.as_str()), "{method} {unit}: {kind}");
     }
     for (method, times) in [("GET", "timeout=0"), ("PUT", "timeout=30s&master_timeout=0")] {
-        let (took, kind) = ask(method, &format!("/_license?{times}"), if method == "GET" { "" } else { &document });
+        let (took, kind) = request(method, &format!("/_license?{times}"), if method == "GET" { "" } else { &document });
         assert!(took < waited && kind == "master_not_discovered_exception", "{method} {times}: {took:?}, {kind}");
     }
 }
@@ -176,13 +172,12 @@ fn redis_licenses_are_the_same_on_every_node() {
     .expect("a claims file");
     let out = cluster.path("redis.lic").to_string_lossy().into_owned();
     let claims = claims.to_string_lossy().into_owned();
-    let output = offline(&["license", "sign", "--format", "redis", "--key", &key, "--claims", &claims, "--out", &out]);
-    assert!(output.status.success(), "{output:?}");
+    quartermaster(&format!("license sign --format redis --key {key} --claims {claims} --out {out}")).run().succeeds();
     let text = fs::read_to_string(&out).expect("a document");
     let body = json!({ "license": text }).to_string();
-    assert_eq!(cluster.ask(0, "GET", "/v1/license", b"").expect("an answer").status, 404);
-    let answer = cluster.ask(1, "PUT", "/v1/license", body.as_bytes()).expect("an answer");
-    assert_eq!((answer.status, answer.body.len()), (200, 0), "{answer:?}");
+    assert_eq!(cluster.request(0, "GET", "/v1/license", b"").expect("a response").status, 404);
+    let response = cluster.request(1, "PUT", "/v1/license", body.as_bytes()).expect("a response");
+    assert_eq!((response.status, response.body.len()), (200, 0), "{response:?}");
     let levels = json!({"slave": "R1", "sequence": 1, "rows": [], "levels": {"ram_shards": 9, "flash_shards": 2}});
     cluster.write("POST", "/api/v1/usage", &levels);
     let shown: Vec<Value> = (0..3).map(|index| cluster.get(index, "/v1/license")).collect();
@@ -190,8 +185,8 @@ fn redis_licenses_are_the_same_on_every_node() {
     assert_eq!(shown[0]["license"], text);
     assert_eq!((&shown[0]["shards_limit"], &shown[0]["ram_shards_in_use"]), (&json!(64), &json!(9)));
     vendor::run("redis-enterprise-0.10.0", "redis.py", &cluster, &[("QM_LICENSE", &text)]);
-    let metrics = cluster.ask(2, "GET", "/metrics", b"").expect("an answer");
-    let metrics = String::from_utf8_lossy(&metrics.body).into_owned();
+    let metrics = cluster.request(2, "GET", "/metrics", b"").expect("a response");
+    let metrics = metrics.text();
     for line in [
         "license_shards_limit{cluster=\"test\",shard_type=\"ram\"} 48",
         "cluster_shards_limit{cluster=\"test\",shard_type=\"flash\"} 16",
@@ -212,11 +207,10 @@ fn status_and_metrics_report_expiring_and_exceeded_limits() {
     ] {
         cluster.install(&cluster.signed(&claims));
     }
-    cluster.cli(&["license", "grant", "elastic_basic"]);
+    cluster.run("license grant elastic_basic").succeeds();
     cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": 1, "levels": {"nodes": 1_006}}));
-    let status = String::from_utf8(cluster.cli(&["status"]).stdout).expect("text");
-    assert!(status.contains("nodes: 1006 in use, but licenses allow 1000"), "{status}");
-    let metrics = String::from_utf8(cluster.ask(0, "GET", "/metrics", b"").expect("metrics").body).expect("text");
+    cluster.run("status").prints_to_stdout("nodes: 1006 in use, but licenses allow 1000");
+    let metrics = String::from_utf8(cluster.request(0, "GET", "/metrics", b"").expect("metrics").body).expect("text");
     for (name, end) in [
         ("quartermaster_license_covered", "} 0"),
         ("quartermaster_license_covered", "} 1"),

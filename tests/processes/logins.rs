@@ -1,14 +1,13 @@
 //! Ten thousand logins on three nodes: all valid ones succeed, token requests are still served, and memory stays
 //! bounded.
 
-use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::harness::Cluster;
+use crate::harness::Cluster;
 
 const LOGINS: usize = 10_000;
 const CLIENTS: usize = 64;
@@ -18,15 +17,8 @@ const PASSWORD: &str = "a password of many";
 /// remembers for ten minutes, and the database's caches may still fill.
 const GROWTH_KB: u64 = 32 << 10;
 
-/// Resident memory of a node, in KB.
-fn memory_kb(cluster: &Cluster, index: usize) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", cluster.nodes[index].pid())).expect("the node runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it has memory");
-    line.trim().trim_end_matches("kB").trim().parse().expect("a number")
-}
-
 fn memories(cluster: &Cluster) -> Vec<u64> {
-    (0..cluster.nodes.len()).map(|index| memory_kb(cluster, index)).collect()
+    cluster.nodes.iter().map(|node| node.memory_kb("VmRSS")).collect()
 }
 
 /// Sends `count` logins, each to another node; returns the answers of those that failed.
@@ -41,8 +33,8 @@ fn log_in(cluster: &Cluster, count: usize, user: impl Fn(usize) -> String + Sync
             }
             let body = json!({"username": user(number), "password": PASSWORD}).to_string();
             let node = &cluster.nodes[number % cluster.nodes.len()];
-            match node.ask("POST", "/api/v1/login", "none", body.as_bytes()) {
-                Ok(answer) if answer.status == 200 => {}
+            match node.request("POST", "/api/v1/login", "none", body.as_bytes()) {
+                Ok(response) if response.status == 200 => {}
                 other => refused.push(format!("{other:?}")),
             }
         }
@@ -58,8 +50,8 @@ fn reads(cluster: &Cluster, stop: &AtomicBool) -> Vec<Duration> {
     let mut took = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let begun = Instant::now();
-        let answer = cluster.ask(0, "GET", "/api/v1/pools?consistency=stale", b"").expect("an answer");
-        assert_eq!(answer.status, 200, "whoever has a token is answered: {answer:?}");
+        let response = cluster.request(0, "GET", "/api/v1/pools?consistency=stale", b"").expect("a response");
+        assert_eq!(response.status, 200, "whoever has a token is answered: {response:?}");
         took.push(begun.elapsed());
         thread::sleep(Duration::from_millis(5));
     }

@@ -2,6 +2,7 @@
 //! the processes that it started.
 
 mod agent;
+mod agent_process;
 mod api;
 mod audit;
 mod backups;
@@ -20,6 +21,7 @@ mod disk;
 mod failover;
 mod files;
 mod form;
+mod formation;
 mod harness;
 mod health;
 mod hostile;
@@ -34,6 +36,7 @@ mod manual;
 mod membership;
 mod names;
 mod node;
+mod offline;
 mod oidc;
 mod outages;
 mod output;
@@ -54,11 +57,8 @@ mod source_mocks;
 mod sources;
 mod splunk;
 mod statements;
-mod status_programs;
 mod tokens;
-mod trio;
 mod tutorial;
 mod twins;
 mod typos;
 mod vendor;
-mod wire;

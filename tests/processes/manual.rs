@@ -8,9 +8,9 @@ use crate::harness::Cluster;
 fn every_page_of_the_manual_is_served_without_a_login() {
     let cluster = Cluster::start(1);
     let get = |page: &str| {
-        let response = cluster.nodes[0].ask("GET", &format!("/ui/manual/{page}"), "none", b"").unwrap();
+        let response = cluster.nodes[0].request("GET", &format!("/ui/manual/{page}"), "none", b"").unwrap();
         assert_eq!(response.status, 200, "{page}");
-        String::from_utf8_lossy(&response.body).into_owned()
+        response.text()
     };
     let index = get("");
     assert!(index.contains(r#"href="/ui/manual/tutorial.md""#) && !index.contains("CHANGELOG.md"), "{index}");

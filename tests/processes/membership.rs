@@ -1,19 +1,12 @@
 //! Joining, promoting and removing nodes and transferring leadership, using the operator's commands.
 
 use std::fs;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
 
-use serde_json::Value;
+use quartermaster_testkit::{Output, temp_dir, wait_for};
 
-use super::audit::says;
-use super::clocks::restart;
-use super::harness::{Cluster, offline};
-use super::node::{Node, binary, wait_for};
-
-fn output_text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
+use crate::clocks::restart_days_ahead;
+use crate::harness::Cluster;
+use crate::node::{Node, quartermaster, quartermaster_after};
 
 fn role(cluster: &Cluster, at: usize, id: u64) -> Option<String> {
     let view = cluster.view(at);
@@ -32,31 +25,24 @@ fn a_node_joins_becomes_a_voter_leads_and_leaves() {
     assert_eq!(role(&cluster, 0, id).as_deref(), Some("learner"));
     assert_eq!(cluster.used("auto_generated_pool_enterprise"), 100, "a learner has caught up when it is ready");
 
-    let promote = cluster.cli(&["cluster", "promote", &id.to_string()]);
-    assert!(promote.status.success(), "{}", output_text(&promote));
+    cluster.run(&format!("cluster promote {id}")).succeeds();
     assert_eq!(role(&cluster, 0, id).as_deref(), Some("follower"));
     let third = cluster.join();
     cluster.promote(third);
 
-    let transfer = cluster.cli(&["cluster", "transfer", &id.to_string()]);
-    assert!(transfer.status.success(), "{}", output_text(&transfer));
+    cluster.run(&format!("cluster transfer {id}")).succeeds();
     wait_for("the leadership moves", || match cluster.leader() {
         leader if leader == second => Ok(()),
         leader => Err(format!("{leader} leads")),
     });
 
-    let members = cluster.cli(&["cluster", "members", "-o", "json"]);
-    assert!(members.status.success(), "{}", output_text(&members));
-    let listed: Value = serde_json::from_slice(&members.stdout).expect("JSON");
+    let listed = cluster.run("cluster members -o json").succeeds().json();
     let text = listed.to_string();
     assert!(text.contains("\"n1\"") && text.contains("\"n2\"") && text.contains("\"n3\""), "{text}");
 
     let gone = cluster.nodes[third].id;
     // a new leader removes nobody until it has heard from every member
-    wait_for("the removal", || {
-        let remove = cluster.cli(&["cluster", "remove", &gone.to_string(), "--yes"]);
-        if remove.status.success() { Ok(()) } else { Err(output_text(&remove)) }
-    });
+    wait_for("the removal", || cluster.run(&format!("cluster remove {gone} --yes")).into_result());
     cluster.report("LATE", 1);
     assert_eq!(role(&cluster, 0, gone), None);
     cluster.nodes[third].kill();
@@ -71,9 +57,9 @@ fn a_leader_can_remove_itself() {
     let leader = cluster.leader();
     let id = cluster.nodes[leader].id;
     wait_for("the leader is removed", || {
-        let output = cluster.cli(&["cluster", "remove", &id.to_string(), "--yes"]);
+        let output = cluster.run(&format!("cluster remove {id} --yes"));
         let gone = (0..3).filter(|index| *index != leader).all(|index| role(&cluster, index, id).is_none());
-        if gone { Ok(()) } else { Err(output_text(&output)) }
+        if gone { Ok(()) } else { Err(output.text()) }
     });
     cluster.nodes[leader].kill();
     cluster.report("AFTER", 1);
@@ -81,16 +67,14 @@ fn a_leader_can_remove_itself() {
 }
 
 #[test]
-fn a_ticket_works_once_and_only_while_it_is_known() {
+fn a_used_or_revoked_ticket_is_rejected() {
     let cluster = Cluster::start(1);
     let ticket = cluster.path("once.ticket");
     cluster.ticket(&ticket);
     let first = cluster.new_node("first");
-    let joined = cluster.join_with(&ticket, &first);
-    assert!(joined.status.success(), "{}", output_text(&joined));
+    cluster.join_with(&ticket, &first).succeeds();
     let second = cluster.new_node("second");
-    let again = cluster.join_with(&ticket, &second);
-    assert!(!again.status.success(), "a ticket worked twice: {}", output_text(&again));
+    cluster.join_with(&ticket, &second).fails();
     assert!(!second.data.join("node.toml").exists(), "nothing is left behind by a join that failed");
 
     let revoked = cluster.path("revoked.ticket");
@@ -98,10 +82,9 @@ fn a_ticket_works_once_and_only_while_it_is_known() {
     let open = cluster.view(0)["tickets"].clone();
     let newest = open.as_array().and_then(|open| open.iter().filter_map(|ticket| ticket["node"].as_u64()).max());
     let node = newest.expect("an open ticket is listed");
-    let answer = cluster.ask(0, "DELETE", &format!("/api/v1/cluster/tickets/{node}"), b"").expect("an answer");
-    assert!(answer.status < 300, "{answer:?}");
-    let late = cluster.join_with(&revoked, &second);
-    assert!(!late.status.success(), "a revoked ticket worked: {}", output_text(&late));
+    let response = cluster.request(0, "DELETE", &format!("/api/v1/cluster/tickets/{node}"), b"").expect("a response");
+    assert!(response.status < 300, "{response:?}");
+    cluster.join_with(&revoked, &second).fails();
 }
 
 #[test]
@@ -111,14 +94,11 @@ fn a_ticket_works_once_under_a_leader_that_it_does_not_name() {
     cluster.ticket(&ticket);
     let second = cluster.join();
     cluster.promote(second);
-    let transfer = cluster.cli(&["cluster", "transfer", &cluster.nodes[second].id.to_string()]);
-    assert!(transfer.status.success(), "{}", output_text(&transfer));
+    cluster.run(&format!("cluster transfer {}", cluster.nodes[second].id)).succeeds();
 
-    let joined = cluster.join_with(&ticket, &cluster.new_node("early"));
-    assert!(joined.status.success(), "{}", output_text(&joined));
+    cluster.join_with(&ticket, &cluster.new_node("early")).succeeds();
     assert_eq!(role(&cluster, second, 2).as_deref(), Some("learner"));
-    let again = output_text(&cluster.join_with(&ticket, &cluster.new_node("again")));
-    assert!(again.contains("the cluster rejected this node"), "{again}");
+    cluster.join_with(&ticket, &cluster.new_node("again")).prints("the cluster rejected this node");
 }
 
 #[test]
@@ -129,91 +109,79 @@ fn join_rejects_a_non_empty_directory() {
     let node = cluster.new_node("taken");
     fs::create_dir(&node.data).expect("made");
     fs::write(node.data.join("photo.jpg"), "not ours").expect("written");
-    let output = cluster.join_with(&ticket, &node);
-    assert!(!output.status.success(), "{}", output_text(&output));
+    cluster.join_with(&ticket, &node).fails();
     assert_eq!(fs::read(node.data.join("photo.jpg")).expect("still there"), b"not ours");
 }
 
 #[test]
 fn the_last_voters_cannot_be_removed_below_a_quorum() {
     let mut cluster = Cluster::start(1);
-    let output = cluster.cli(&["cluster", "remove", "1", "--yes"]);
-    assert!(!output.status.success(), "{}", output_text(&output));
-    let promote = cluster.cli(&["cluster", "promote", "77"]);
-    assert!(!promote.status.success(), "{}", output_text(&promote));
+    cluster.run("cluster remove 1 --yes").fails();
+    cluster.run("cluster promote 77").fails();
     cluster.report("STILL", 1);
 }
 
-/// Runs a command that the system ends when it writes more than so many blocks of 512 bytes to a file.
-fn interrupt(blocks: u32, arguments: &[&str]) {
-    let script = format!(r#"ulimit -c 0 && ulimit -f {blocks} && exec "$0" "$@""#);
-    let output = Command::new("sh").args(["-c", &script, binary()]).args(arguments).stdin(Stdio::null()).output();
-    let output = output.expect("the binary under test runs");
-    assert_eq!(output.status.code(), None, "{output:?}");
-}
-
-fn text(path: &Path) -> String {
-    path.display().to_string()
+/// Runs a command that the kernel kills when it writes more than `blocks` blocks of 512 bytes to a file.
+fn interrupt(blocks: u32, line: &str) {
+    let output = quartermaster_after(&format!("ulimit -c 0 && ulimit -f {blocks}"), line).run();
+    assert_eq!(output.code(), None, "{output:?}");
 }
 
 fn serve(node: &Node) -> Output {
-    offline(&["serve", "--data-dir", &text(&node.data)])
+    quartermaster(&format!("serve --data-dir {}", node.data.display())).run()
 }
 
 #[test]
-fn an_interrupted_init_is_repeated_and_removes_no_other_ca() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn an_interrupted_init_can_be_retried_and_never_removes_another_ca() {
+    let folder = temp_dir();
     let mut node = Node::new(folder.path(), "n1");
-    let [operator, password, other] = ["operator", "password", "other"].map(|name| text(&folder.path().join(name)));
+    let [operator, password, other] =
+        ["operator", "password", "other"].map(|name| folder.path().join(name).display().to_string());
     fs::write(&password, "a password for the tests").expect("written");
-    let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
-    let flags = ["--name", "a", "--operator-dir", &operator, "--admin-password-file", &password];
-    let init = |data| [&["cluster", "init", "--data-dir", data, "--peer", &peer, "--api", &api][..], &flags].concat();
+    let data = node.data.display().to_string();
+    let addresses = format!("--peer {} --api {}", node.peer, node.url());
+    let flags = format!("--name a --operator-dir {operator} --admin-password-file {password}");
+    let init = |data: &str| format!("cluster init --data-dir {data} {addresses} {flags}");
     // In the marker, in the CA's certificate, and in a database.
     for blocks in [0, 1, 4] {
         interrupt(blocks, &init(&data));
-        says(&serve(&node), 2, "was interrupted: run the command again");
+        serve(&node).exits(2).prints("was interrupted: run the command again");
     }
 
     fs::remove_dir_all(&operator).expect("removed");
-    assert!(offline(&init(&other)).status.success());
+    quartermaster(&init(&other)).run().succeeds();
     let key = || fs::read(folder.path().join("operator/ca-key.pem")).expect("a key");
     let before = key();
-    says(&offline(&init(&data)), 2, "already contains a CA");
+    quartermaster(&init(&data)).run().exits(2).prints("already contains a CA");
     assert_eq!(key(), before);
 
     fs::remove_dir_all(&operator).expect("removed");
     interrupt(4, &init(&data));
-    assert!(offline(&init(&data)).status.success());
-    says(&offline(&init(&data)), 2, "it is a node's data directory");
+    quartermaster(&init(&data)).run().succeeds();
+    quartermaster(&init(&data)).run().exits(2).prints("it is a node's data directory");
     // As after a power cut at the very end.
     fs::write(node.data.join("init-begun"), "").expect("written");
     node.start();
-    wait_for("it serves", || node.ready());
+    node.wait_ready();
     assert!(!node.data.join("init-begun").exists());
 }
 
 #[test]
-fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_again() {
+fn an_interrupted_join_can_be_retried_until_the_node_has_started() {
     let mut cluster = Cluster::start(1);
     let (ticket, mut node) = (cluster.path("n2.ticket"), cluster.new_node("n2"));
-    let operator = text(&cluster.path("operator"));
-    let made = cluster.cli(&["cluster", "ticket", "--operator-dir", &operator, "--out", &text(&ticket), "--ttl", "3d"]);
-    assert!(made.status.success(), "{made:?}");
-    let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
-    let place = ["--data-dir", &data, "--node-name", "n2", "--peer", &peer, "--api", &api];
-    interrupt(4, &[&["cluster", "join", "--ticket", &text(&ticket)][..], &place].concat());
-    says(&serve(&node), 2, "was interrupted: run the command again");
+    cluster.run("cluster ticket --operator-dir operator --out n2.ticket --ttl 3d").succeeds();
+    interrupt(4, &format!("cluster join --ticket {} {}", ticket.display(), node.setup_flags()));
+    serve(&node).exits(2).prints("was interrupted: run the command again");
 
-    restart(&mut cluster, 1);
-    says(&cluster.join_with(&ticket, &cluster.new_node("elsewhere")), 1, "the cluster rejected this node");
-    let joined = cluster.join_with(&ticket, &node);
-    assert!(joined.status.success(), "{joined:?}");
+    restart_days_ahead(&mut cluster, 1);
+    cluster.join_with(&ticket, &cluster.new_node("elsewhere")).exits(1).prints("the cluster rejected this node");
+    cluster.join_with(&ticket, &node).succeeds();
     node.days_ahead = 1;
     node.start();
-    wait_for("it has caught up", || node.ready());
+    node.wait_ready();
 
     node.kill();
     fs::remove_dir_all(&node.data).expect("removed");
-    says(&cluster.join_with(&ticket, &node), 1, "the cluster rejected this node");
+    cluster.join_with(&ticket, &node).exits(1).prints("the cluster rejected this node");
 }

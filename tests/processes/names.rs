@@ -1,13 +1,12 @@
 //! Nodes and commands whose name lookups are slow or fail. A preloaded library stands in for the name servers.
 
 use std::fs;
-use std::process::Command;
 
+use quartermaster_testkit::{Command, wait_for};
 use serde_json::json;
 
-use super::harness::Cluster;
-use super::node::{Node, binary, wait_for};
-use super::trio::logs;
+use crate::harness::Cluster;
+use crate::node::quartermaster;
 
 /// Resolves names that end in `.test` to 127.0.0.1. The file `$NAMES_MODE` says whether that is slow or fails.
 const LIBRARY: &str = r#"
@@ -34,8 +33,7 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
 fn name_servers(cluster: &Cluster) -> Vec<(&'static str, String)> {
     let [source, library, mode] = ["names.c", "names.so", "names.mode"].map(|name| cluster.path(name));
     fs::write(&source, LIBRARY).expect("written");
-    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").output();
-    assert!(compiled.as_ref().is_ok_and(|output| output.status.success()), "{compiled:?}");
+    cluster.in_folder(Command::new("cc")).args("-shared -fPIC -o names.so names.c -ldl").run().succeeds();
     set_lookups(cluster, "working");
     vec![("LD_PRELOAD", library.display().to_string()), ("NAMES_MODE", mode.display().to_string())]
 }
@@ -45,17 +43,17 @@ fn set_lookups(cluster: &Cluster, mode: &str) {
 }
 
 fn restart_and_write(cluster: &mut Cluster) {
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.kill_all();
+    cluster.start_all();
     (0..cluster.nodes.len()).for_each(|index| cluster.wait_ready(index));
     cluster.write("PUT", "/api/v1/roles/reader", &json!({"rights": ["view"]}));
 }
 
 /// Waits until `status` is healthy and has these words so many times.
-fn status_says(cluster: &Cluster, words: &str, times: usize) {
+fn wait_for_status(cluster: &Cluster, words: &str, times: usize) {
     wait_for(words, || {
-        let output = cluster.cli(&["status"]);
-        let fits = output.status.success() && String::from_utf8_lossy(&output.stdout).matches(words).count() == times;
+        let output = cluster.run("status");
+        let fits = output.is_success() && output.stdout().matches(words).count() == times;
         if fits { Ok(()) } else { Err(format!("{output:?}")) }
     });
 }
@@ -68,16 +66,15 @@ fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
     restart_and_write(&mut cluster);
     for node in &cluster.nodes {
         let (id, peer) = (node.id.to_string(), format!("peer{}.test:{}", node.id, node.peer.port()));
-        let updated = cluster.cli(&["cluster", "update", &id, "--peer", &peer]);
-        assert!(updated.status.success(), "{updated:?}");
+        cluster.run(&format!("cluster update {id} --peer {peer}")).succeeds();
     }
 
     // As with one dead name server out of two, and before any address is saved.
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.kill_all();
     cluster.nodes.iter().for_each(|node| drop(fs::remove_file(node.data.join("addresses.toml"))));
     set_lookups(&cluster, "slow");
     restart_and_write(&mut cluster);
-    status_says(&cluster, "takes more than 2 s", 3);
+    wait_for_status(&cluster, "takes more than 2 s", 3);
     for node in &cluster.nodes {
         wait_for("the addresses are saved", || {
             let saved = fs::read_to_string(node.data.join("addresses.toml")).unwrap_or_default();
@@ -87,12 +84,12 @@ fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
 
     set_lookups(&cluster, "failing");
     restart_and_write(&mut cluster);
-    status_says(&cluster, "Temporary failure in name resolution", 3);
-    logs(&cluster.nodes[0], "Temporary failure in name resolution");
+    wait_for_status(&cluster, "Temporary failure in name resolution", 3);
+    cluster.nodes[0].wait_for_log("Temporary failure in name resolution");
 
     set_lookups(&cluster, "working");
-    status_says(&cluster, "name servers", 0);
-    logs(&cluster.nodes[0], "a peer's host name resolves again");
+    wait_for_status(&cluster, "name servers", 0);
+    cluster.nodes[0].wait_for_log("a peer's host name resolves again");
 }
 
 #[test]
@@ -102,11 +99,10 @@ fn a_command_waits_for_a_slow_lookup_and_reports_a_failed_one() {
     let address = format!("http://node.test:{}", cluster.nodes[0].metrics.port());
     let probe = |mode| {
         set_lookups(&cluster, mode);
-        let mut command = Command::new(binary());
-        command.args(["health", "livez", "--addr", &address]).envs(environment.clone()).output().expect("it runs")
+        quartermaster(&format!("health livez --addr {address}")).envs(&environment).run()
     };
     let (slow, failing) = (probe("slow"), probe("failing"));
-    assert!(slow.status.success(), "{slow:?}");
-    let said = String::from_utf8_lossy(&failing.stderr);
-    assert!(!failing.status.success() && said.contains("cannot resolve node.test: Temporary failure"), "{failing:?}");
+    slow.succeeds();
+    let printed = failing.stderr();
+    assert!(!failing.is_success() && printed.contains("cannot resolve node.test: Temporary failure"), "{failing:?}");
 }

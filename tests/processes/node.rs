@@ -1,20 +1,14 @@
 //! A node process that runs the binary under test on its own ports, and is killed when dropped.
 
-use std::fs::{self, OpenOptions};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use super::wire::{Answer, exchange};
+use quartermaster_testkit::{
+    Command, Output, Process, Response, Signal, exchange, free_address, wait_for, wait_for_text,
+};
 
-/// How long anything that must happen may take on a busy machine; normally it takes far less.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
-const PAUSE: Duration = Duration::from_millis(20);
-
-/// Long timers: these tests check results, not speed. Clients on loopback may speak for others, as proxies do.
+/// The timers are long because these tests check results, not speed. Clients on loopback are trusted as proxies.
 const SETTINGS: [(&str, &str); 5] = [
     ("QUARTERMASTER_TRUSTED_PROXY", "127.0.0.1"),
     ("QUARTERMASTER_REQUEST_TIMEOUT_MS", "10000"),
@@ -23,54 +17,19 @@ const SETTINGS: [(&str, &str); 5] = [
     ("QUARTERMASTER_ELECTION_MAX_MS", "1200"),
 ];
 
-pub(crate) fn binary() -> &'static str {
-    env!("CARGO_BIN_EXE_quartermaster")
+pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_quartermaster");
+
+/// Returns a command for the binary under test, without an address or credentials.
+pub(crate) fn quartermaster(line: &str) -> Command {
+    Command::new(BINARY).args(line)
 }
 
-/// Calls `check` until it succeeds, and returns its value.
-///
-/// # Panics
-/// When it does not succeed in time. The message holds the last error.
-pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        match check() {
-            Ok(value) => return value,
-            Err(why) => assert!(Instant::now() < end, "{what}: not within {PATIENCE:?}: {why}"),
-        }
-        thread::sleep(PAUSE);
-    }
+/// Like [`quartermaster`], but first runs a shell command, such as `ulimit`, in the same process.
+pub(crate) fn quartermaster_after(setup: &str, line: &str) -> Command {
+    Command::shell(format!(r#"{setup} && exec "$0" "$@""#)).arg(BINARY).args(line)
 }
 
-/// A port that is free now. It is outside of the range of outgoing connections, so that no client takes it while its
-/// node is down. Each test process begins at another port, and each call takes the next one.
-fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let spread = u16::try_from(std::process::id() % 6_000).unwrap_or(0) * 3;
-    loop {
-        let offset = (spread + NEXT.fetch_add(1, Ordering::Relaxed)) % 18_000;
-        let port = 12_000 + offset;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
-
-/// Sends a signal to a process of ours.
-pub(crate) fn signal(pid: u32, name: &str) {
-    let done = Command::new("kill").args([format!("-{name}"), pid.to_string()]).status().expect("kill is there");
-    assert!(done.success(), "kill -{name} {pid}");
-}
-
-/// The library that gives a process another clock (Debian's libfaketime).
-pub(crate) fn faketime() -> String {
-    let folders = fs::read_dir("/usr/lib").expect("a Unix system").flatten();
-    let mut found = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    let found = found.find(|path| path.exists()).expect("libfaketime is installed: scripts/test does that");
-    found.to_string_lossy().into_owned()
-}
-
-/// One node.
+/// A node's settings and its process. Changes to the fields take effect at the next start.
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) id: u64,
@@ -79,7 +38,7 @@ pub(crate) struct Node {
     pub(crate) metrics: SocketAddr,
     pub(crate) data: PathBuf,
     pub(crate) log: PathBuf,
-    /// Whether its API speaks TLS; the peers always do.
+    /// True if the API uses TLS. Connections between peers always do.
     pub(crate) encrypted: bool,
     /// How far its clock is ahead.
     pub(crate) days_ahead: u32,
@@ -89,22 +48,21 @@ pub(crate) struct Node {
     pub(crate) peer_addresses: String,
     /// Where it saves scheduled backups.
     pub(crate) backup_folder: Option<PathBuf>,
-    /// More arguments of `serve`.
+    /// Additional arguments for `serve`.
     pub(crate) arguments: Vec<String>,
-    /// More variables in its environment.
+    /// Additional environment variables.
     pub(crate) environment: Vec<(&'static str, String)>,
-    child: Option<Child>,
+    process: Option<Process>,
 }
 
 impl Node {
     pub(crate) fn new(folder: &Path, name: &str) -> Node {
-        let address = || SocketAddr::from(([127, 0, 0, 1], free_port()));
         Node {
             name: name.to_owned(),
             id: 0,
-            api: address(),
-            peer: address(),
-            metrics: address(),
+            api: free_address(),
+            peer: free_address(),
+            metrics: free_address(),
             data: folder.join(name),
             log: folder.join(format!("{name}.log")),
             encrypted: false,
@@ -114,117 +72,139 @@ impl Node {
             backup_folder: None,
             arguments: Vec::new(),
             environment: Vec::new(),
-            child: None,
+            process: None,
         }
     }
 
-    /// Where clients reach it.
+    /// Returns the URL of the API.
     pub(crate) fn url(&self) -> String {
         format!("{}://{}", if self.encrypted { "https" } else { "http" }, self.api)
     }
 
-    /// Starts it with the soft limit of open files that systemd sets. Its output goes to its log file.
+    /// Starts the process, and does not wait until it is ready.
     pub(crate) fn start(&mut self) {
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
-        let mut command = Command::new("sh");
-        command.args(["-c", r#"ulimit -Sn 1024 && exec "$0" "$@""#, binary()]);
+        assert!(!self.is_running(), "{} is already running", self.name);
+
+        // This is the soft limit on open files that systemd sets.
+        let mut command = quartermaster_after("ulimit -Sn 1024", "serve --data-dir")
+            .arg(&self.data)
+            .args(format!("--listen {} --peer-listen {} --metrics-listen {}", self.api, self.peer, self.metrics));
+        if !self.encrypted {
+            command = command.arg("--plain-http");
+        }
         if self.days_ahead > 0 {
-            let ahead = format!("+{}d", self.days_ahead);
-            command.envs([("LD_PRELOAD", &*faketime()), ("FAKETIME", &ahead), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
+            command = command.clock_offset(&format!("+{}d", self.days_ahead));
         }
         if let Some(file) = &self.offset_file {
-            command.env("LD_PRELOAD", faketime()).env("FAKETIME_TIMESTAMP_FILE", file);
-            command.envs([("FAKETIME_NO_CACHE", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
+            command = command.clock_offset_file(file);
         }
         if !self.peer_addresses.is_empty() {
-            command.env("QUARTERMASTER_PEER_ADDRESS", &self.peer_addresses);
+            command = command.env("QUARTERMASTER_PEER_ADDRESS", &self.peer_addresses);
         }
         if let Some(folder) = &self.backup_folder {
-            command.env("QUARTERMASTER_BACKUP_FOLDER", folder);
+            command = command.env("QUARTERMASTER_BACKUP_FOLDER", folder);
         }
-        let child = command
-            .args(if self.encrypted { &["serve", "--data-dir"][..] } else { &["serve", "--plain-http", "--data-dir"] })
-            .arg(&self.data)
-            .args(["--listen", &self.api.to_string(), "--peer-listen", &self.peer.to_string()])
-            .args(["--metrics-listen", &self.metrics.to_string()])
-            .args(&self.arguments)
-            .envs(SETTINGS)
-            .envs(self.environment.clone())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
-            .stderr(log)
-            .spawn()
-            .expect("the binary under test starts");
-        assert!(self.child.replace(child).is_none(), "{} runs already", self.name);
+        for argument in &self.arguments {
+            command = command.arg(argument);
+        }
+
+        self.process = Some(command.envs(&SETTINGS).envs(&self.environment).log_to(&self.log).spawn());
+    }
+
+    /// Returns the flags that describe this node to `cluster init`, `cluster join` and `cluster restore`.
+    pub(crate) fn setup_flags(&self) -> String {
+        format!(
+            "--data-dir {} --node-name {} --peer {} --api {}",
+            self.data.display(),
+            self.name,
+            self.peer,
+            self.url()
+        )
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.child.as_ref().expect("a node that runs").id()
+        self.process.as_ref().expect("the node is not running").id()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        self.process.as_ref().expect("the node is not running").signal(signal);
+    }
+
+    /// Returns a field of `/proc/PID/status`, such as `VmRSS`.
+    pub(crate) fn memory_kb(&self, field: &str) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the node is not running");
+        let line = status.lines().find(|line| line.starts_with(field)).expect("unknown field");
+        line.split_whitespace().nth(1).and_then(|size| size.parse().ok()).expect("invalid size")
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.child.is_some()
+        self.process.is_some()
     }
 
-    /// kill -9.
+    /// Ends the process with SIGKILL, if it is running.
     pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().expect("a child can be killed");
-            child.wait().expect("a child that ended");
-        }
+        self.process = None;
     }
 
-    /// SIGTERM, and how it ended.
-    pub(crate) fn stop(&mut self) -> ExitStatus {
-        signal(self.pid(), "TERM");
+    /// Sends SIGTERM, and waits until the process exits.
+    #[track_caller]
+    pub(crate) fn stop(&mut self) -> Output {
+        self.signal(Signal::TERM);
         self.wait_for_exit()
     }
 
-    /// Waits until it ends by itself.
-    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("a node that was started");
-        let end = Instant::now() + PATIENCE;
-        loop {
-            if let Some(status) = child.try_wait().expect("a child of ours") {
-                return status;
-            }
-            if Instant::now() > end {
-                child.kill().expect("a child can be killed");
-                child.wait().expect("a child that ended");
-                panic!("{} did not end by itself: {}", self.name, self.log_text());
-            }
-            thread::sleep(PAUSE);
-        }
+    #[track_caller]
+    pub(crate) fn wait_for_exit(&mut self) -> Output {
+        self.process.take().expect("the node is not running").wait()
     }
 
-    /// The whole log file.
+    #[track_caller]
+    pub(crate) fn wait_ready(&self) {
+        wait_for(&format!("{} is ready", self.name), || self.ready());
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for_log(&self, expected: &str) {
+        wait_for_text(expected, || self.log_text());
+    }
+
+    /// Returns the text of `/metrics` on the metrics port.
+    #[track_caller]
+    pub(crate) fn scrape(&self) -> String {
+        exchange(self.metrics, "GET", "/metrics", "", b"").expect("cannot read the metrics").text()
+    }
+
+    /// Returns the whole log, including that of earlier starts.
     pub(crate) fn log_text(&self) -> String {
         fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
     }
 
-    /// The current length of the log, for reading only what comes after it.
+    /// Returns the current length of the log, for reading only what comes after it.
     pub(crate) fn log_length(&self) -> usize {
         self.log_text().len()
     }
 
-    pub(crate) fn ask(&self, method: &str, path: &str, token: &str, body: &[u8]) -> Result<Answer, String> {
+    pub(crate) fn request(&self, method: &str, path: &str, token: &str, body: &[u8]) -> Result<Response, String> {
         let headers = format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\n");
         exchange(self.api, method, path, &headers, body).map_err(|error| format!("{method} {path}: {error}"))
     }
 
     pub(crate) fn ready(&self) -> Result<(), String> {
-        let answer = exchange(self.metrics, "GET", "/readyz?verbose", "", b"").map_err(|error| error.to_string())?;
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = exchange(self.metrics, "GET", "/readyz?verbose", "", b"").map_err(|error| error.to_string())?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.kill();
+        // The log is about to be deleted, and often explains the failure.
+        if thread::panicking() {
+            eprintln!("--- end of the log of {}\n{}", self.name, tail(&self.log_text()));
+        }
     }
 }
 
-/// The last lines of a log.
+/// Returns the last lines of a log.
 pub(crate) fn tail(text: &str) -> String {
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(6)..].join("\n")

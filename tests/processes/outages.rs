@@ -1,13 +1,13 @@
 //! The first responses after an outage already use the correct time.
 
-use std::{fs, thread};
+use std::thread;
 
+use quartermaster_testkit::{Response, Signal, wait_for};
 use serde_json::{Value, json};
 
-use super::backups::{go_on, restore};
-use super::harness::{ADMIN, Cluster, PASSWORD};
-use super::node::{Node, signal, wait_for};
-use super::wire::Answer;
+use crate::backups::{continue_with, restore};
+use crate::harness::{ADMIN, Cluster, PASSWORD};
+use crate::node::Node;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -24,16 +24,9 @@ pub(super) fn token(cluster: &Cluster, ttl_ms: u64) -> String {
     created["token"].as_str().expect("a token").to_owned()
 }
 
-fn run(cluster: &Cluster, arguments: &[&str]) {
-    wait_for("a command", || {
-        let output = cluster.cli(arguments);
-        if output.status.success() { Ok(()) } else { Err(format!("{output:?}")) }
-    });
-}
-
 /// Stops all nodes, and starts the first ones with their clocks so many days ahead.
 fn restart(cluster: &mut Cluster, days_ahead: &[u32]) {
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.kill_all();
     for (node, days) in cluster.nodes.iter_mut().zip(days_ahead) {
         node.days_ahead = *days;
         node.start();
@@ -41,11 +34,11 @@ fn restart(cluster: &mut Cluster, days_ahead: &[u32]) {
 }
 
 /// The first response that is no 503 or 504.
-fn first(node: &Node, method: &str, path: &str, token: &str, body: &Value) -> Answer {
+fn first(node: &Node, method: &str, path: &str, token: &str, body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     wait_for(path, || {
-        let answer = node.ask(method, &format!("/api/v1/{path}"), token, body.as_bytes())?;
-        if matches!(answer.status, 503 | 504) { Err(format!("{answer:?}")) } else { Ok(answer) }
+        let response = node.request(method, &format!("/api/v1/{path}"), token, body.as_bytes())?;
+        if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response) }
     })
 }
 
@@ -90,36 +83,34 @@ fn time_is_synchronized_after_a_restart_whichever_clock_is_wrong() {
     restart(&mut cluster, &[6, 400]);
     for node in &cluster.nodes[..2] {
         first(node, "POST", "usage", &cluster.token, &report("disputed")).expect_ok("no majority agrees");
-        let metrics = node.ask("GET", "/metrics", &cluster.token, b"").expect("metrics");
-        assert!(String::from_utf8_lossy(&metrics.body).contains("quartermaster_clocks_agree 0"));
+        let metrics = node.request("GET", "/metrics", &cluster.token, b"").expect("metrics");
+        assert!(metrics.text().contains("quartermaster_clocks_agree 0"));
     }
 }
 
 #[test]
 fn time_is_synchronized_after_a_pause_and_after_a_lost_majority() {
     let mut cluster = cluster(3);
-    let (file, next) = (cluster.path("offset"), cluster.path("offset.next"));
-    let set = |offset: &str| fs::write(&next, offset).and_then(|()| fs::rename(&next, &file)).expect("written");
-    let pause = |cluster: &Cluster, offset: &str| {
-        cluster.nodes.iter().for_each(|node| signal(node.pid(), "STOP"));
-        set(offset);
-        cluster.nodes.iter().for_each(|node| signal(node.pid(), "CONT"));
+
+    let pause = |cluster: &mut Cluster, offset: &str| {
+        cluster.nodes.iter().for_each(|node| node.signal(Signal::STOP));
+        cluster.set_clock_offset(offset);
+        cluster.nodes.iter().for_each(|node| node.signal(Signal::CONT));
     };
-    set("+0");
-    cluster.nodes.iter_mut().for_each(|node| node.offset_file = Some(file.clone()));
+    cluster.set_clock_offset("+0");
     restart(&mut cluster, &[0, 0, 0]);
     (0..3).for_each(|index| cluster.wait_ready(index));
     expect_step(&mut cluster, 48, |cluster| pause(cluster, "+48h"));
     expect_step(&mut cluster, 48, |cluster| {
         cluster.nodes[1..].iter_mut().for_each(Node::kill);
-        set("+96h");
+        cluster.set_clock_offset("+96h");
         cluster.nodes[1].start();
     });
 
     // A step in which nothing falls due leaves no record, and the follower must learn of it all the same.
     let follower = cluster.follower();
     let before = time(&cluster.view(follower)["time"]);
-    set("+5770m");
+    cluster.set_clock_offset("+5770m");
     assert!(time(&cluster.view(follower)["time"]).duration_since(before).as_mins() >= 9);
 }
 
@@ -130,8 +121,11 @@ fn expect_wait(cluster: &Cluster, expired: &str) {
     let login = login.expect_ok("a login")["token"].as_str().expect("a token").to_owned();
     for node in &cluster.nodes {
         for (path, body) in [("/api/v1/usage", report("early")), ("/api/v1/sessions", json!({}))] {
-            let answer = node.ask("POST", path, &cluster.token, body.to_string().as_bytes()).expect("a response");
-            assert!(answer.status == 503 && answer.json().to_string().contains("cluster time --accept"), "{answer:?}");
+            let response = node.request("POST", path, &cluster.token, body.to_string().as_bytes()).expect("a response");
+            assert!(
+                response.status == 503 && response.json().to_string().contains("cluster time --accept"),
+                "{response:?}"
+            );
         }
         for path in ["pools", "pools?consistency=stale"] {
             let status = |token: &str| first(node, "GET", path, token, &Value::Null).status;
@@ -139,8 +133,8 @@ fn expect_wait(cluster: &Cluster, expired: &str) {
         }
         assert_eq!(first(node, "POST", "cluster/time", expired, &Value::Null).status, 401);
     }
-    run(cluster, &["cluster", "upgrade", "--finalize", "--yes"]);
-    run(cluster, &["cluster", "time", "--accept", "--yes"]);
+    wait_for("the command succeeds", || cluster.run("cluster upgrade --finalize --yes").into_result());
+    wait_for("the command succeeds", || cluster.run("cluster time --accept --yes").into_result());
 }
 
 #[test]
@@ -163,11 +157,10 @@ fn time_is_synchronized_after_a_restore() {
         let expired = token(&cluster, DAY_MS);
         expect_step(&mut cluster, step * 24, |cluster| {
             let (file, mut node) = (cluster.path(&format!("{step}.backup")), cluster.new_node(&format!("r{step}")));
-            run(cluster, &["backup", "save", &file.to_string_lossy()]);
-            let output = restore(cluster, &file, &node).output().expect("it runs");
-            assert!(output.status.success(), "{output:?}");
+            wait_for("the command succeeds", || cluster.run(&format!("backup save {}", file.display())).into_result());
+            restore(cluster, &file, &node).run().succeeds();
             node.days_ahead = days_ahead;
-            go_on(cluster, node);
+            continue_with(cluster, node);
             if step > 40 {
                 expect_wait(cluster, &expired);
             }

@@ -1,19 +1,10 @@
 //! What users see in a terminal: help, empty lists, and times in the cluster's time zone.
 
-use std::process::Output;
-
+use quartermaster_testkit::temp_dir;
 use serde_json::json;
 
-use super::harness::{Cluster, offline};
-
-fn stdout(output: &Output) -> String {
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-fn run(cluster: &Cluster, line: &str) -> Output {
-    cluster.cli(&line.split(' ').collect::<Vec<_>>())
-}
+use crate::harness::Cluster;
+use crate::node::quartermaster;
 
 /// Returns the value in the line that starts with `label`.
 fn field<'a>(text: &'a str, label: &str) -> &'a str {
@@ -22,22 +13,22 @@ fn field<'a>(text: &'a str, label: &str) -> &'a str {
 
 #[test]
 fn help_groups_commands_and_lists_client_options_once() {
-    let top = stdout(&offline(&["--help"]));
+    let top = quartermaster("--help").run().succeeds().stdout();
     assert!(top.contains("\nAccess commands:\n  user ") && top.contains("\n  whoami "), "{top}");
     assert!(top.contains("--token-file") && !top.contains("bench"), "{top}");
-    assert_eq!(stdout(&offline(&["help"])), top);
-    assert_eq!(String::from_utf8_lossy(&offline(&[]).stderr), top);
-    for arguments in [["license", "keygen", "--help"], ["help", "license", "keygen"]] {
-        let help = stdout(&offline(&arguments));
+    assert_eq!(quartermaster("help").run().succeeds().stdout(), top);
+    assert_eq!(quartermaster("").run().stderr(), top);
+    for line in ["license keygen --help", "help license keygen"] {
+        let help = quartermaster(line).run().succeeds().stdout();
         assert!(help.contains("\nExamples:\n  quartermaster license keygen "), "{help}");
         assert!(help.contains("`quartermaster --help` for client options") && !help.contains("--token-file"), "{help}");
     }
-    assert!(stdout(&offline(&["bench", "--help"])).contains("--connections"));
+    quartermaster("bench --help").run().succeeds().prints_to_stdout("--connections");
 
-    let completions = stdout(&offline(&["completion", "fish"]));
+    let completions = quartermaster("completion fish").run().succeeds().stdout();
     assert!(completions.lines().any(|line| line.contains("from keygen") && line.contains("-l token-file")));
-    let dir = tempfile::tempdir().expect("a directory");
-    stdout(&offline(&["man", "--out-dir", &dir.path().to_string_lossy()]));
+    let dir = temp_dir();
+    quartermaster(&format!("man --out-dir {}", dir.path().display())).run().succeeds();
     let page = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("a page");
     assert!(page("quartermaster.1").contains(r"token\-file") && page("quartermaster.1").contains("whoami"));
     let list = page("quartermaster-pool-list.1");
@@ -48,7 +39,7 @@ fn help_groups_commands_and_lists_client_options_once() {
 }
 
 #[test]
-fn an_empty_list_is_a_sentence_except_in_json_and_csv() {
+fn an_empty_list_prints_a_message_except_in_json_and_csv() {
     let cluster = Cluster::start(1);
     for (line, sentence) in [
         ("slave list", "no slaves found"),
@@ -58,18 +49,18 @@ fn an_empty_list_is_a_sentence_except_in_json_and_csv() {
         ("source licenses", "no source licenses found"),
         ("seat list", "no seat types found"),
     ] {
-        let output = run(&cluster, line);
-        assert_eq!((stdout(&output).as_str(), String::from_utf8_lossy(&output.stderr).trim()), ("", sentence));
-        assert!(stdout(&run(&cluster, &format!("{line} -o json"))).contains("\"items\": []"), "{line}");
-        assert_eq!(stdout(&run(&cluster, &format!("{line} -o csv"))).lines().count(), 1, "{line}");
+        let output = cluster.run(line);
+        assert_eq!((output.succeeds().stdout().as_str(), output.stderr().trim()), ("", sentence));
+        cluster.run(&format!("{line} -o json")).succeeds().prints_to_stdout("\"items\": []");
+        assert_eq!(cluster.run(&format!("{line} -o csv")).succeeds().stdout().lines().count(), 1, "{line}");
     }
-    stdout(&run(&cluster, "user-group create lab --member admin"));
-    assert_eq!(field(&stdout(&run(&cluster, "whoami")), "Groups"), "lab");
+    cluster.run("user-group create lab --member admin").succeeds();
+    assert_eq!(field(&cluster.run("whoami").succeeds().stdout(), "Groups"), "lab");
 }
 
 #[test]
 fn built_in_licenses_are_not_listed_as_installed_ones() {
-    let list = stdout(&run(&Cluster::start(1), "license list"));
+    let list = Cluster::start(1).run("license list").succeeds().stdout();
     assert!(list.contains("  built-in  ") && !list.contains("valid"), "{list}");
 }
 
@@ -77,16 +68,16 @@ fn built_in_licenses_are_not_listed_as_installed_ones() {
 fn tables_show_times_in_the_time_zone_of_the_cluster() {
     const SERIES: &str = "6a4d2a0c-1111-4222-8333-444455556666";
     let mut cluster = Cluster::start(1);
-    stdout(&run(&cluster, "settings set --zone Asia/Tokyo"));
+    cluster.run("settings set --zone Asia/Tokyo").succeeds();
     cluster.install(&cluster.signed(&json!({
         "label": "Acme", "quota": "1GB", "id": SERIES, "issue": 2, "expires": "2047-01-14T23:59:59Z",
         "seats": [{"type": "sim", "count": 1}],
     })));
     cluster.report("web-1", 5);
-    assert!(stdout(&run(&cluster, "license list")).contains("  2047-01-15 08:59 JST  "));
-    assert_eq!(field(&stdout(&run(&cluster, "status")), "Time zone"), "Asia/Tokyo");
+    cluster.run("license list").succeeds().prints_to_stdout("  2047-01-15 08:59 JST  ");
+    assert_eq!(field(&cluster.run("status").succeeds().stdout(), "Time zone"), "Asia/Tokyo");
     for format in ["json", "csv"] {
-        assert!(stdout(&run(&cluster, &format!("license list -o {format}"))).contains("\"2047-01-14T23:59:59.000Z\""));
+        cluster.run(&format!("license list -o {format}")).succeeds().prints_to_stdout("\"2047-01-14T23:59:59.000Z\"");
     }
     for line in [
         "status",
@@ -107,22 +98,23 @@ fn tables_show_times_in_the_time_zone_of_the_cluster() {
         "seat sessions",
         "seat show sim",
     ] {
-        let output = run(&cluster, line);
-        let text = stdout(&output) + &String::from_utf8_lossy(&output.stderr);
+        let output = cluster.run(line);
+        let text = output.succeeds().stdout() + &output.stderr();
         let is_rfc_3339 = |word: &str| word.trim_end_matches([',', ';', ':', '.']).ends_with('Z') && word.contains(':');
         assert!(text.contains(" JST") && !text.split_whitespace().any(is_rfc_3339), "{line}:\n{text}");
     }
 
-    let inspected = stdout(&offline(&["license", "inspect", &cluster.path("signed.license").to_string_lossy()]));
+    let inspected = quartermaster(&format!("license inspect {}", cluster.path("signed.license").display()))
+        .run()
+        .succeeds()
+        .stdout();
     assert_eq!(field(&inspected, "Expires"), "2047-01-14 23:59 UTC");
     assert_eq!((field(&inspected, "Series"), field(&inspected, "Issue")), (SERIES, "2"));
 
     // This account may not read the cluster's settings.
-    let password = cluster.path("password").to_string_lossy().into_owned();
-    stdout(&cluster.cli(&["user", "create", "job", "--role", "seat_holder", "--new-password-file", &password]));
-    let as_job = ["--addr", &cluster.nodes[0].url(), "--user", "job", "--password-file", &password];
-    stdout(&offline(&[&["token", "create"], &as_job[..]].concat()));
-    assert!(stdout(&offline(&[&["token", "list"], &as_job[..]].concat())).contains(" UTC  "));
+    cluster.run("user create job --role seat_holder --new-password-file password").succeeds();
+    cluster.run("token create --user job").succeeds();
+    cluster.run("token list --user job").succeeds().prints_to_stdout(" UTC  ");
 }
 
 #[test]
@@ -132,11 +124,11 @@ fn status_prints_the_forecast_last_and_omits_distant_expiries() {
         let expires = (jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * days)).strftime("%F").to_string();
         cluster.install(&cluster.signed(&json!({"label": label, "quota": "1GB", "expires": expires})));
     }
-    let text = stdout(&run(&cluster, "status"));
+    let text = cluster.run("status").succeeds().stdout();
     assert_eq!(
         ["sooner", "later", "distant"].map(|label| text.matches(&format!("icense {label} ")).count()),
         [1, 1, 0]
     );
     assert!(text.lines().last().is_some_and(|line| line.starts_with("Forecast") && line.contains("later")), "{text}");
-    assert!(stdout(&run(&cluster, "status -o json")).contains("License distant"));
+    cluster.run("status -o json").succeeds().prints_to_stdout("License distant");
 }

@@ -1,9 +1,9 @@
 //! The data behind the operator's overview: hourly usage, members, audit records and previews.
 
+use quartermaster_testkit::wait_for;
 use serde_json::Value;
 
-use super::harness::Cluster;
-use super::node::wait_for;
+use crate::harness::Cluster;
 
 fn list(value: &Value) -> Vec<Value> {
     value.as_array().expect("a list").clone()
@@ -13,11 +13,9 @@ fn list(value: &Value) -> Vec<Value> {
 fn every_node_serves_hourly_usage_audit_records_and_disk_status_after_a_restart() {
     let mut cluster = Cluster::licensed(2);
     cluster.report("A", 5);
-    cluster.nodes[1].stop();
-    cluster.nodes[1].start();
-    cluster.wait_ready(1);
+    cluster.restart(1);
     cluster.report("A", 7);
-    assert!(cluster.cli(&["pool", "create", "web", "--quota", "1MB", "--slave", "b,c"]).status.success());
+    cluster.run("pool create web --quota 1MB --slave b,c").succeeds();
     for node in 0..2 {
         let hours = list(&cluster.get(node, "/api/v1/usage/hours")["hours"]);
         assert_eq!(hours.iter().filter_map(|hour| hour["stacks"]["enterprise"].as_u64()).sum::<u64>(), 12);
@@ -35,8 +33,8 @@ fn every_node_serves_hourly_usage_audit_records_and_disk_status_after_a_restart(
     }
     let beyond = cluster.get(0, &format!("/api/v1/journal?after={}", u64::MAX));
     assert!(list(&beyond["records"]).is_empty());
-    let preview = cluster.cli(&["--dry-run", "pool", "edit", "web", "--quota", "2MB", "--slave", "c,d,e,f"]);
-    let words = String::from_utf8_lossy(&preview.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    let preview = cluster.run("--dry-run pool edit web --quota 2MB --slave c,d,e,f");
+    let words = preview.stderr().split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
         words.contains("pool web quota_bytes 1 MB 2 MB (+1 MB) pool web slaves b and 1 more d,e and 2 more"),
         "{words}"

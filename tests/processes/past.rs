@@ -1,7 +1,5 @@
 //! `--at` and `journal explain` against a real node.
 
-use serde_json::Value;
-
 use crate::harness::Cluster;
 
 #[test]
@@ -10,25 +8,20 @@ fn as_of_queries_show_earlier_state_and_print_its_time() {
     cluster.report("s1", 100);
     let then = cluster.view(0)["applied_seq"].to_string();
     cluster.report("s1", 11);
-    let run = |command: &str| {
-        let output = cluster.cli(&command.split(' ').chain(["--at", &then]).collect::<Vec<_>>());
-        let text = |bytes| String::from_utf8(bytes).expect("is text");
-        (output.status.code(), text(output.stdout), text(output.stderr))
-    };
-    let json = |command: &str| serde_json::from_str::<Value>(&run(&format!("{command} -o json")).1).expect("JSON");
-    assert_eq!(json("slave show s1")["used_bytes"], 100);
-    assert_eq!(json("journal tail -n 1")["seq"].to_string(), then);
-    let status = json("status");
+    let as_of = |line: &str| cluster.run(&format!("{line} --at {then}"));
+    assert_eq!(as_of("slave show s1 -o json").json()["used_bytes"], 100);
+    assert_eq!(as_of("journal tail -n 1 -o json").json()["seq"].to_string(), then);
+    let status = as_of("status -o json").json();
     assert!(status["healthy"].is_null() && status["cluster"]["leader"].is_null(), "{status}");
     let lists = "cluster group key license message pool role seat slave stack token user user-group".split(' ');
     let others = ["status", "cluster status", "settings show", "usage history", "seat sessions"].map(str::to_owned);
     for command in lists.map(|noun| format!("{noun} list")).chain(others) {
-        let (code, _, said) = run(&command);
-        assert!(code == Some(0) && said.contains(&format!("as of record {then}, ")), "{command}: {said}");
+        as_of(&command).succeeds().prints_to_stderr(&format!("as of record {then}, "));
     }
     for command in ["slave forget s1", "journal tail --follow", "health readyz"] {
-        assert_eq!(run(command).0, Some(2), "{command}");
+        as_of(command).exits(2);
     }
-    let (_, text, _) = run(&format!("journal explain {then}"));
-    assert!(text.contains("report is counted once") && text.contains("At that time: slaves"), "{text}");
+    as_of(&format!("journal explain {then}"))
+        .prints_to_stdout("report is counted once")
+        .prints_to_stdout("At that time: slaves");
 }

@@ -1,12 +1,13 @@
 //! Slave patterns, pool owners and headroom on the command line.
 
 use std::fs;
-use std::process::Output;
 
+use quartermaster_testkit::Output;
 use serde_json::json;
 
-use crate::config::{apply, export, licensed, run};
-use crate::harness::{Cluster, offline};
+use crate::config::{apply, export, licensed};
+use crate::harness::Cluster;
+use crate::node::quartermaster;
 
 const TEAMS: &str = "
 [users.ann]
@@ -26,24 +27,14 @@ slaves = ['shop@*']
 
 fn run_as(cluster: &Cluster, user: &str, line: &str) -> Output {
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": user}));
-    let file = cluster.path("user.token").display().to_string();
-    fs::write(&file, token["token"].as_str().expect("a token")).expect("written");
-    let address = format!("http://{}", cluster.nodes[0].api);
-    offline(&line.split(' ').chain(["--addr", &address, "--token-file", &file]).collect::<Vec<_>>())
-}
-
-/// Checks the exit code, and that the output contains a text when whitespace is collapsed.
-#[track_caller]
-fn expect(output: &Output, code: i32, text: &str) {
-    let all = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
-    let all = all.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(output.status.code() == Some(code) && all.contains(text), "{output:?}");
+    fs::write(cluster.path("user.token"), token["token"].as_str().expect("a token")).expect("written");
+    cluster.with_token("user.token", quartermaster(line)).run()
 }
 
 #[test]
 fn a_reporter_and_an_owner_see_that_their_pool_is_over() {
     let cluster = licensed();
-    expect(&apply(&cluster, TEAMS, &[]), 0, "owner team");
+    apply(&cluster, TEAMS, "").succeeds().prints_words("owner team");
     for (user, line, code, text) in [
         ("agent", "usage report --slave web@a --sequence 1 --bytes 2MB", 0, "accepted web"),
         ("agent", "usage headroom", 0, "web@* web over 2 MB 1 MB 0 B"),
@@ -55,24 +46,24 @@ fn a_reporter_and_an_owner_see_that_their_pool_is_over() {
         ("ann", "usage history --pool web", 0, "(all) 2 MB 1 MB yes"),
         ("ann", "usage history --top --pool web", 0, "over the pool's quota of 1 MB"),
     ] {
-        expect(&run_as(&cluster, user, line), code, text);
+        run_as(&cluster, user, line).exits(code).prints_words(text);
     }
-    let metrics = cluster.nodes[0].ask("GET", "/metrics", &cluster.token, b"").expect("metrics");
-    let metrics = String::from_utf8_lossy(&metrics.body);
+    let metrics = cluster.nodes[0].request("GET", "/metrics", &cluster.token, b"").expect("metrics");
+    let metrics = metrics.text();
     assert!(metrics.contains(r#"quartermaster_pool_info{stack="enterprise",pool="web",owner="team"} 1"#), "{metrics}");
 }
 
 #[test]
 fn a_file_sets_and_removes_owners() {
     let cluster = licensed();
-    expect(&apply(&cluster, TEAMS, &[]), 0, "");
-    expect(&apply(&cluster, export(&cluster), &["--check"]), 0, "nothing to change");
-    expect(&apply(&cluster, "pools.shop.owner = 'taem'", &[]), 2, "user group taem would not exist");
-    expect(&run(&cluster, &["pool", "edit", "shop", "--owner", "team"]), 0, "Owner team");
-    expect(&apply(&cluster, "pools.shop.quota = '2MB'\npools.web.owner = ''", &[]), 0, "applied 2 steps");
+    apply(&cluster, TEAMS, "").succeeds();
+    apply(&cluster, export(&cluster), "--check").succeeds().prints_words("nothing to change");
+    apply(&cluster, "pools.shop.owner = 'taem'", "").exits(2).prints_words("user group taem would not exist");
+    cluster.run("pool edit shop --owner team").succeeds().prints_words("Owner team");
+    apply(&cluster, "pools.shop.quota = '2MB'\npools.web.owner = ''", "").succeeds().prints_words("applied 2 steps");
     assert_eq!(
         ["shop", "web"].map(|pool| cluster.get(0, &format!("/api/v1/pools/{pool}"))["owner"].clone()),
         [json!("team"), json!(null)]
     );
-    expect(&apply(&cluster, "[user_groups]\n[pools.shop]", &["--prune=user_groups"]), 0, "owner team →");
+    apply(&cluster, "[user_groups]\n[pools.shop]", "--prune=user_groups").succeeds().prints_words("owner team →");
 }

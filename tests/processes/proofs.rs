@@ -2,17 +2,18 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster::client::types::{SEAT_PROOF_TITLE, Timestamp};
 use quartermaster::client::{Expected, Program};
 use quartermaster::identity::{NodeIdentity, Signer};
+use quartermaster_testkit::{Command, client_library};
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, offline};
-use super::licensed::{customer, example, license, site, stdout};
+use crate::harness::Cluster;
+use crate::licensed::{customer, example, license, site};
+use crate::node::quartermaster;
 
 const NONCE: &str = "000102030405060708090a0b0c0d0e0f";
 const MINUTE: u64 = 60_000;
@@ -46,13 +47,22 @@ fn verdict(cluster: &Cluster, proof: &Value, expected: &Expected, released: &str
         Err(error) => (error.code().to_owned(), 0),
     };
     fs::write(&file, proof.to_string()).expect("written");
-    let libraries = std::env::var("QUARTERMASTER_CLIENTS").expect("run scripts/test or scripts/cargo test");
-    let mut python = Command::new("python3");
-    python.arg("-B").arg(example("verify_proof.py")).arg(file).env("PYTHONPATH", libraries + "/cryptography-51.0.1");
-    python.args(["--issuer", &key, "--released", released, "--type", &expected.product, "--client", &expected.client]);
-    python.args(expected.nonce.iter().flat_map(|nonce| ["--nonce", nonce])).args(["--now-ms", &now_ms.to_string()]);
-    let output = python.args(expected.is_renewal.then_some("--renewal")).output().expect("Python runs");
-    let theirs: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    let mut python = Command::new("python3")
+        .env("PYTHONPATH", client_library("cryptography-51.0.1"))
+        .arg(example("verify_proof.py"))
+        .arg(file)
+        .arg("--issuer")
+        .arg(key)
+        .args(format!("--released {released} --now-ms {now_ms}"))
+        .args(format!("--type {} --client {}", expected.product, expected.client));
+    if let Some(nonce) = &expected.nonce {
+        python = python.arg("--nonce").arg(nonce);
+    }
+    if expected.is_renewal {
+        python = python.arg("--renewal");
+    }
+
+    let theirs = python.run().json();
     assert_eq!((theirs["verdict"].as_str(), theirs["valid_for_ms"].as_u64().unwrap_or(0)), (Some(&*ours.0), ours.1));
     ours
 }
@@ -132,19 +142,16 @@ fn only_the_holder_gets_a_current_proof_without_unrelated_licenses() {
     assert_eq!(proof["licenses"].as_array().map(Vec::len), Some(2), "none of another type");
     let ca = cluster.path("operator/ca.pem").display().to_string();
     let by_openssl = format!("openssl x509 -in {ca} -noout -pubkey | openssl pkey -pubin -outform der | sha256sum");
-    assert!(
-        stdout(Command::new("sh").args(["-c", &by_openssl]).output().expect("it runs")).starts_with(&site(&cluster))
-    );
-    assert_eq!(stdout(offline(&["cluster", "site", &ca])), site(&cluster));
+    assert!(Command::shell(by_openssl).run().succeeds().stdout().trim().starts_with(&site(&cluster)));
+    assert_eq!(quartermaster(&format!("cluster site {ca}")).run().succeeds().stdout().trim(), site(&cluster));
 
     let file = cluster.path("proof.json").display().to_string();
     let verify = || {
-        stdout(cluster.cli(&["seat", "proof", "me", "--nonce", NONCE, "--out", &file]));
+        cluster.run(&format!("seat proof me --nonce {NONCE} --out {file}")).succeeds();
         let flags = format!("--released 2027-01-01 --type solver --client me --nonce {NONCE} -o json");
         let key = example("example-issuer.pem.pub");
-        let output =
-            offline(&Vec::from_iter(["seat", "verify", &file, "--issuer", &key].into_iter().chain(flags.split(' '))));
-        (output.status.code(), serde_json::from_slice::<Value>(&output.stdout).expect("JSON"))
+        let output = quartermaster(&format!("seat verify {file} {flags} --issuer")).arg(key).run();
+        (output.code(), output.json())
     };
     assert_eq!(verify().1["features"], json!(["gpu"]));
     cluster.install(&cluster.signed(&json!({"seats": [{"type": "solver", "count": 1_000}]})));
@@ -172,7 +179,8 @@ fn only_the_holder_gets_a_current_proof_without_unrelated_licenses() {
         (&own, "1/proof?nonce=%22", 400),
     ] {
         let token = who["token"].as_str().expect("a token");
-        let answer = cluster.nodes[0].ask("GET", &format!("/api/v1/sessions/{path}"), token, b"").expect("an answer");
-        assert_eq!(answer.status, status, "{path}: {answer:?}");
+        let response =
+            cluster.nodes[0].request("GET", &format!("/api/v1/sessions/{path}"), token, b"").expect("a response");
+        assert_eq!(response.status, status, "{path}: {response:?}");
     }
 }

@@ -1,73 +1,32 @@
 //! Commands, the agent and sources behind an HTTP proxy.
 
 use std::fs;
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::process::{Command, Output, Stdio};
-use std::sync::{Arc, Mutex};
-use std::thread;
 
-use super::harness::{ADMIN, Cluster};
-use super::node::binary;
+use quartermaster_testkit::{MockRequest, MockServer, Reaction};
 
-/// A proxy that tunnels every `CONNECT` to one node, whatever host it names.
-struct Proxy {
-    address: SocketAddr,
-    heads: Arc<Mutex<Vec<String>>>,
+use crate::harness::{ADMIN, Cluster};
+
+/// Starts a proxy that tunnels every `CONNECT` to the first node, whatever host it names.
+fn start_proxy(cluster: &Cluster) -> MockServer {
+    MockServer::scripted([Reaction::Tunnel(cluster.nodes[0].api)])
 }
 
-impl Proxy {
-    fn start(cluster: &Cluster) -> Proxy {
-        let node: SocketAddr = cluster.nodes[0].url().trim_start_matches("https://").parse().expect("an address");
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let proxy = Proxy { address: listener.local_addr().expect("an address"), heads: Arc::default() };
-        let heads = Arc::clone(&proxy.heads);
-        thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                let heads = Arc::clone(&heads);
-                thread::spawn(move || tunnel(client, node, &heads));
-            }
-        });
-        proxy
-    }
-
-    /// Returns the requests that have arrived since the last call.
-    fn take_requests(&self) -> String {
-        std::mem::take(&mut *self.heads.lock().expect("not poisoned")).concat()
-    }
-}
-
-fn tunnel(mut client: TcpStream, node: SocketAddr, heads: &Mutex<Vec<String>>) -> io::Result<()> {
-    let mut from_client = BufReader::new(client.try_clone()?);
-    let mut head = String::new();
-    while from_client.read_line(&mut head)? > "\r\n".len() {}
-    heads.lock().expect("not poisoned").push(head);
-    let mut to_node = TcpStream::connect(node)?;
-    let mut from_node = to_node.try_clone()?;
-    client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
-    thread::spawn(move || io::copy(&mut from_node, &mut client));
-    io::copy(&mut from_client, &mut to_node)?;
-    to_node.shutdown(Shutdown::Both)
-}
-
-fn run(cluster: &Cluster, line: &str, variables: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(binary());
-    command.env_clear().env("HOME", cluster.folder.path()).envs(variables.iter().copied());
-    command.args(line.split(' ')).current_dir(cluster.folder.path()).stdin(Stdio::null());
-    command.output().expect("the binary under test runs")
+/// Returns the target and the credentials of each request since the last call, one per line.
+fn take_log(proxy: &MockServer) -> String {
+    let describe = |request: &MockRequest| format!("{} {:?}\n", request.line(), request.header("proxy-authorization"));
+    proxy.take_requests().iter().map(describe).collect()
 }
 
 #[test]
 fn commands_use_a_proxy_only_if_it_is_set_explicitly() {
     let cluster = Cluster::encrypted();
-    let proxy = Proxy::start(&cluster);
+    let proxy = start_proxy(&cluster);
     let url = format!("http://ann:s%40cret@{}", proxy.address);
     let credentials = format!("--ca operator/ca.pem --user {ADMIN} --password-file password");
     let options = format!("--addr {} {credentials}", cluster.nodes[0].url());
     let requests = |line: &str, variables: &[(&str, &str)]| {
-        let output = run(&cluster, line, variables);
-        assert!(output.status.success(), "{line}: {output:?}");
-        proxy.take_requests()
+        cluster.anonymous(line).envs(variables).run().succeeds();
+        take_log(&proxy)
     };
     let list = format!("pool list {options}");
     assert_eq!(requests(&list, &[("HTTPS_PROXY", &url), ("https_proxy", &url), ("ALL_PROXY", &url)]), "");
@@ -81,27 +40,25 @@ fn commands_use_a_proxy_only_if_it_is_set_explicitly() {
     assert_eq!(requests("pool list --proxy=", &[]), "");
 
     // The proxy resolves the name, and the node's certificate is still verified.
-    let output = run(&cluster, &format!("pool list --addr https://node.invalid:8089 {credentials} --proxy {url}"), &[]);
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(proxy.take_requests().starts_with("CONNECT node.invalid:8089 "), "{error}");
+    let output =
+        cluster.anonymous(&format!("pool list --addr https://node.invalid:8089 {credentials} --proxy {url}")).run();
+    let error = output.stderr();
+    assert!(take_log(&proxy).starts_with("CONNECT node.invalid:8089 "), "{error}");
     assert!(error.contains("certificate") && error.contains(&format!("proxy {}", proxy.address)), "{error}");
     assert!(!error.contains("cret"), "{error}");
 
     for invalid in ["socks5://ann:secret@127.0.0.1:1", "http://ann:secret@127.0.0.1:x", "http://127.0.0.1:1/proxy.pac"]
     {
-        let output = run(&cluster, &format!("{list} --proxy {invalid}"), &[]);
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.code() == Some(2) && error.contains("invalid proxy") && !error.contains("secret"),
-            "{error}"
-        );
+        let output = cluster.anonymous(&format!("{list} --proxy {invalid}")).run();
+        let error = output.stderr();
+        assert!(output.code() == Some(2) && error.contains("invalid proxy") && !error.contains("secret"), "{error}");
     }
 }
 
 #[test]
 fn the_agent_and_each_source_have_their_own_proxy() {
     let cluster = Cluster::encrypted();
-    let [for_cluster, for_source] = [(); 2].map(|()| Proxy::start(&cluster));
+    let [for_cluster, for_source] = [(); 2].map(|()| start_proxy(&cluster));
     let node = cluster.nodes[0].url();
     let config = format!(
         "state_dir = 'state'\naddr = ['{node}']\nca = 'operator/ca.pem'\nuser = '{ADMIN}'\npassword_file = 'password'\n\
@@ -112,11 +69,11 @@ fn the_agent_and_each_source_have_their_own_proxy() {
     );
     fs::write(cluster.path("agent.toml"), config).unwrap();
     fs::write(cluster.path("app.log"), "one line\n").unwrap();
-    let output = run(&cluster, "agent --config agent.toml --once", &[]);
-    let [to_cluster, to_source] = [for_cluster, for_source].map(|proxy| proxy.take_requests());
+    let output = cluster.anonymous("agent --config agent.toml --once").run();
+    let [to_cluster, to_source] = [for_cluster, for_source].map(|proxy| take_log(&proxy));
     assert!(to_cluster.contains("CONNECT 127.0.0.1:") && !to_cluster.contains("far.invalid"), "{output:?}");
     assert!(to_source.contains("CONNECT far.invalid:9200 ") && !to_source.contains("127.0.0.1"), "{output:?}");
-    let status = run(&cluster, "agent status --state-dir state -o json", &[]);
-    let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap();
+    let status = cluster.anonymous("agent status --state-dir state -o json").run();
+    let status = status.json();
     assert_eq!(status["counted_bytes"], 9, "{output:?}");
 }

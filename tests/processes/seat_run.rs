@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
+use quartermaster_testkit::{Command, Process, Signal, skip, wait_for};
 use serde_json::{Value, json};
 
-use super::harness::Cluster;
-use super::node::{binary, signal, wait_for};
+use crate::harness::Cluster;
+use crate::node::BINARY;
 
 fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
     let cluster = Cluster::start(nodes);
@@ -20,37 +21,17 @@ fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
     cluster
 }
 
-/// A command that is killed if the test fails.
-struct Process(Child);
-
-impl Process {
-    /// Runs `seat ARGUMENTS`. Unless `script` is empty, a shell that runs it is the program.
-    fn start(cluster: &Cluster, arguments: &str, script: &str) -> Process {
-        let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
-        let mut command = Command::new(binary());
-        command.arg("seat").args(arguments.split(' ')).current_dir(cluster.folder.path());
-        command.args(["--", "sh", "-c", script].iter().filter(|_| !script.is_empty()));
-        command.env("QUARTERMASTER_ADDR", addresses.join(",")).env("QUARTERMASTER_TOKEN_FILE", "token");
-        let errors = fs::File::options().append(true).create(true).open(cluster.path("errors")).expect("a file");
-        Process(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).spawn().expect("it starts"))
+/// Starts `seat ARGUMENTS`, with its standard error in the file `errors`. A non-empty `script` becomes the job.
+fn spawn_seat(cluster: &Cluster, arguments: &str, script: &str) -> Process {
+    // Under `nohup` or in the background of a script, the command would otherwise inherit ignored signals.
+    let mut command = Command::new("env").arg("--default-signal").arg(BINARY).arg("seat").args(arguments);
+    if !script.is_empty() {
+        command = command.args("-- sh -c").arg(script);
     }
-
-    fn signal(&self, name: &str) {
-        signal(self.0.id(), name);
-    }
-
-    fn code(&mut self) -> Option<i32> {
-        wait_for("the command ends", || self.0.try_wait().expect("its status").ok_or_else(String::new)).code()
-    }
+    cluster.with_token("token", command).log_to(cluster.path("errors")).stdout(Stdio::null()).spawn()
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop((self.0.kill(), self.0.wait()));
-    }
-}
-
-fn line(cluster: &Cluster, file: &str) -> String {
+fn wait_for_line(cluster: &Cluster, file: &str) -> String {
     wait_for(file, || {
         let text = fs::read_to_string(cluster.path(file)).map_err(|error| error.to_string())?;
         text.strip_suffix('\n').map(str::to_owned).ok_or(text)
@@ -59,17 +40,13 @@ fn line(cluster: &Cluster, file: &str) -> String {
 
 fn sessions(cluster: &Cluster, count: usize) -> Vec<Value> {
     wait_for("so many seats and places", || {
-        let page = cluster.ask_any("GET", "/api/v1/sessions", b"")?.json();
+        let page = cluster.request_any("GET", "/api/v1/sessions", b"")?.json();
         page["items"].as_array().filter(|items| items.len() == count).cloned().ok_or_else(|| page.to_string())
     })
 }
 
 fn is_alive(pid: &str) -> bool {
     fs::read_to_string(Path::new("/proc").join(pid).join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
-}
-
-fn is_ignored(signal: &str) -> bool {
-    Command::new("sh").args(["-c", &format!("kill -{signal} $$")]).status().expect("sh runs").success()
 }
 
 /// A job whose child ignores SIGTERM. It writes the child's id to a file.
@@ -81,8 +58,8 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
     let script = "trap 'echo got >usr1' USR1; trap 'exit 9' TERM; \
                   echo $QUARTERMASTER_SEAT $QUARTERMASTER_WORKERS ${QUARTERMASTER_TOKEN_FILE-none} >env; \
                   while :; do sleep 0.1; done";
-    let mut job = Process::start(&cluster, "run sim --workers 2", script);
-    assert_eq!(line(&cluster, "env"), "1 2 none");
+    let mut job = spawn_seat(&cluster, "run sim --workers 2", script);
+    assert_eq!(wait_for_line(&cluster, "env"), "1 2 none");
     for (arguments, code) in [
         ("run sim", 75),
         ("run sim sim", 125),
@@ -91,38 +68,35 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
         ("run other", 125),
         ("run --wrong", 125),
     ] {
-        assert_eq!(Process::start(&cluster, arguments, "true").code(), Some(code), "{arguments}");
+        spawn_seat(&cluster, arguments, "true").wait().exits(code);
     }
-    job.signal("USR1");
-    line(&cluster, "usr1");
-    job.signal("TERM");
-    assert_eq!(job.code(), Some(9));
+    job.signal(Signal::USR1);
+    wait_for_line(&cluster, "usr1");
+    job.signal(Signal::TERM);
+    job.wait().exits(9);
     for (program, code) in [("./missing", 127), ("./token", 126)] {
-        assert_eq!(Process::start(&cluster, &format!("run sim -- {program}"), "").code(), Some(code));
+        spawn_seat(&cluster, &format!("run sim -- {program}"), "").wait().exits(code);
     }
-    assert_eq!(
-        Process::start(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").code(),
-        Some(137)
-    );
-    assert!(!is_alive(&line(&cluster, "left")));
+    spawn_seat(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").wait().exits(137);
+    assert!(!is_alive(&wait_for_line(&cluster, "left")));
     sessions(&cluster, 0);
 }
 
 #[test]
 fn a_session_names_its_host_and_program_but_no_arguments() {
     let cluster = with_seats(1, 1, 60_000);
-    let job = Process::start(&cluster, "run sim -- /bin/sleep 601.5", "");
+    let job = spawn_seat(&cluster, "run sim -- /bin/sleep 601.5", "");
     let client = sessions(&cluster, 1)[0]["client"].as_str().expect("a name").to_owned();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").expect("a host name");
     assert_eq!(client.split(' ').next(), Some(host.trim()));
     assert!(!client.contains("601.5"), "{client}");
     let without_program = client.strip_suffix(" (sleep)").expect("names the program");
-    let list = |format| String::from_utf8(cluster.cli(&["seat", "sessions", "-o", format]).stdout).expect("text");
+    let list = |format| cluster.run(&format!("seat sessions -o {format}")).stdout();
     assert!(list("table").contains("WORKERS  HELD FOR  SINCE") && list("table").contains(&client), "{}", list("table"));
     assert!(list("csv").contains("workers,since,ends,held_ms\n"), "{}", list("csv"));
-    assert!(cluster.cli(&["seat", "release", without_program]).status.success());
+    cluster.command("seat release").arg(without_program).run().succeeds();
     sessions(&cluster, 0);
-    job.signal("TERM");
+    job.signal(Signal::TERM);
 }
 
 #[test]
@@ -132,7 +106,7 @@ fn the_holder_of_one_seat_can_return_it_by_its_type() {
     cluster.write("POST", "/api/v1/users", &user);
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "other"}));
     fs::write(cluster.path("token"), token["token"].as_str().expect("a token")).expect("written");
-    let as_other = |arguments| Process::start(&cluster, arguments, "").code();
+    let as_other = |arguments| spawn_seat(&cluster, arguments, "").wait().code();
     let errors = || fs::read_to_string(cluster.path("errors")).expect("a file");
     for _ in 0..2 {
         cluster.write("POST", "/api/v1/sessions", &json!({"type": "sim"}));
@@ -140,8 +114,7 @@ fn the_holder_of_one_seat_can_return_it_by_its_type() {
     assert_ne!(as_other("return sim"), Some(0));
     assert!(errors().contains("you have no seat of type sim"), "{}", errors());
     assert_eq!((as_other("take sim"), as_other("return sim")), (Some(0), Some(0)));
-    let ambiguous = cluster.cli(&["seat", "return", "sim"]);
-    assert!(String::from_utf8_lossy(&ambiguous.stderr).contains("use one of these IDs: 1, 2"), "{ambiguous:?}");
+    cluster.run("seat return sim").prints_to_stderr("use one of these IDs: 1, 2");
     assert!(sessions(&cluster, 2).iter().all(|seat| seat["user"] == "admin"));
 }
 
@@ -149,19 +122,19 @@ fn the_holder_of_one_seat_can_return_it_by_its_type() {
 fn a_job_stops_when_its_wrapper_seat_or_cluster_is_lost() {
     let mut cluster = with_seats(1, 3, 10_000);
     let [killed, mut released, mut cut_off] = ["pid1", "pid2", "pid3"].map(|file| {
-        let job = Process::start(&cluster, "run sim", STUBBORN);
-        let pid = line(&cluster, file);
+        let job = spawn_seat(&cluster, "run sim", STUBBORN);
+        let pid = wait_for_line(&cluster, file);
         (job, pid)
     });
     // This replaces the seat's token, like a claim that a node applies late.
     cluster.write("POST", "/api/v1/sessions/3/claim", &json!({}));
-    killed.0.signal("KILL");
+    killed.0.signal(Signal::KILL);
     cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
-    assert_eq!(released.0.code(), Some(75));
+    released.0.wait().exits(75);
     sessions(&cluster, 1);
     assert!(!is_alive(&killed.1) && !is_alive(&released.1) && is_alive(&cut_off.1));
     cluster.nodes[0].kill();
-    assert_eq!(cut_off.0.code(), Some(75));
+    cut_off.0.wait().exits(75);
     assert!(!is_alive(&cut_off.1));
 }
 
@@ -169,42 +142,40 @@ fn a_job_stops_when_its_wrapper_seat_or_cluster_is_lost() {
 fn a_job_can_continue_without_its_seat_or_wait_for_a_limit() {
     let cluster = with_seats(1, 2, 10_000);
     cluster.write("PATCH", "/api/v1/seats/sim", &json!({"per_user": 1}));
-    let mut first = Process::start(&cluster, "run sim --on-loss continue", "until [ -e end ]; do sleep 0.1; done");
+    let mut first = spawn_seat(&cluster, "run sim --on-loss continue", "until [ -e end ]; do sleep 0.1; done");
     sessions(&cluster, 1);
     cluster.write("POST", "/api/v1/sessions/1/release", &json!({}));
     assert_eq!(sessions(&cluster, 1)[0]["seat"], 2);
-    let mut second = Process::start(&cluster, "run sim --wait 1h", "test -e end");
+    let mut second = spawn_seat(&cluster, "run sim --wait 1h", "test -e end");
     wait_for("the limit refuses it", || {
         let refused = cluster.get(0, "/api/v1/journal?command=take_seat&outcome=refused");
         refused.to_string().contains("seats_per_user").then_some(()).ok_or_else(String::new)
     });
     fs::write(cluster.path("end"), "").unwrap();
-    assert_eq!((first.code(), second.code()), (Some(0), Some(0)));
+    assert_eq!((first.wait().code(), second.wait().code()), (Some(0), Some(0)));
 }
 
 #[test]
 fn failed_commands_hold_no_seat_and_queued_seats_get_a_full_lease() {
     let cluster = with_seats(1, 1, 3_600_000);
-    assert_eq!(Process::start(&cluster, "take sim --token-out token", "").code(), Some(2));
+    spawn_seat(&cluster, "take sim --token-out token", "").wait().exits(2);
     sessions(&cluster, 0);
-    assert_eq!(Process::start(&cluster, "take sim", "").code(), Some(0));
+    spawn_seat(&cluster, "take sim", "").wait().succeeds();
     let waiting = [("take sim --wait 1h", ""), ("run sim --wait 1h", "true")];
-    for ((arguments, script), name) in waiting.into_iter().flat_map(|it| ["INT", "TERM", "HUP"].map(|name| (it, name)))
+    for ((arguments, script), signal) in
+        waiting.into_iter().flat_map(|it| [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| (it, signal)))
     {
-        let mut command = Process::start(&cluster, arguments, script);
+        let mut command = spawn_seat(&cluster, arguments, script);
         sessions(&cluster, 2);
-        command.signal(name);
-        if is_ignored(name) {
-            // The tests run under `nohup` or in the background of a script, and the command inherits that.
-            drop(Command::new("kill").arg(command.0.id().to_string()).output());
-        }
-        assert_ne!(command.code(), Some(0));
-        assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0, "{arguments}, {name}");
+        command.signal(signal);
+
+        command.wait().fails();
+        assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0, "{arguments}, {signal:?}");
     }
-    let mut next = Process::start(&cluster, "take sim --wait 1h", "");
+    let mut next = spawn_seat(&cluster, "take sim --wait 1h", "");
     sessions(&cluster, 2);
     cluster.write("POST", "/api/v1/sessions/1/release", &json!({}));
-    assert_eq!(next.code(), Some(0));
+    next.wait().succeeds();
     let seat = &sessions(&cluster, 1)[0];
     let [ends, beat] = ["ends", "last_beat"].map(|field| super::outages::time(&seat[field]).as_millisecond());
     assert_eq!(ends - beat, 3_600_000);
@@ -214,23 +185,23 @@ fn failed_commands_hold_no_seat_and_queued_seats_get_a_full_lease() {
 fn seat_tokens_are_restricted_and_holders_are_told_when_the_license_ends() {
     let cluster = with_seats(1, 1, 3_600_000);
     let seat = cluster.write("POST", "/api/v1/sessions", &json!({"token": true}));
-    let ask =
-        |method, path, body: &str| cluster.nodes[0].ask(method, path, seat["token"].as_str().unwrap(), body.as_bytes());
+    let request = |method, path, body: &str| {
+        cluster.nodes[0].request(method, path, seat["token"].as_str().unwrap(), body.as_bytes())
+    };
     let statuses =
         [("POST", "/api/v1/tokens", r#"{"label":"x"}"#), ("GET", "/api/v1/backup", ""), ("GET", "/api/v1/pools", "")]
-            .map(|(method, path, body)| ask(method, path, body).unwrap().status);
+            .map(|(method, path, body)| request(method, path, body).unwrap().status);
     assert_eq!(statuses, [403, 403, 200]);
     let licenses = cluster.get(0, "/api/v1/licenses");
     let license = licenses["items"].as_array().unwrap().iter().find(|license| license["label"] == "seats").unwrap();
     let path = format!("/api/v1/licenses/{}", license["id"].as_str().unwrap());
-    assert_eq!(cluster.ask_any("DELETE", &path, b"").unwrap().status, 204);
-    assert_eq!(ask("POST", "/api/v1/sessions/1/beat", "").unwrap().json()["unlicensed_seats"], 1);
-    let status = String::from_utf8(cluster.cli(&["status"]).stdout).unwrap();
-    assert!(status.contains("1 in use, but licenses allow 0"), "{status}");
+    assert_eq!(cluster.request_any("DELETE", &path, b"").unwrap().status, 204);
+    assert_eq!(request("POST", "/api/v1/sessions/1/beat", "").unwrap().json()["unlicensed_seats"], 1);
+    cluster.run("status").prints_to_stdout("1 in use, but licenses allow 0");
 }
 
 #[test]
-fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
+fn twenty_jobs_never_exceed_three_seats_despite_kills_and_pauses() {
     const LEASE: Duration = Duration::from_secs(6);
     let mut cluster = with_seats(3, 3, 6_000);
     // Each job logs its number until the test lets it exit.
@@ -239,7 +210,7 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
             let script = format!(
                 "until [ -e end{number} ] || [ -e end ]; do echo {number} >>log; sleep 0.1; done; echo {number} >>log"
             );
-            Process::start(&cluster, &format!("run sim --wait 1h --grace 1h --client {number}"), &script)
+            spawn_seat(&cluster, &format!("run sim --wait 1h --grace 1h --client {number}"), &script)
         })
         .collect();
     let holders = |cluster: &Cluster, count| -> Vec<usize> {
@@ -255,18 +226,17 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
     let first = holders(&cluster, 20);
     let leader = cluster.leader();
     cluster.nodes[leader].kill();
-    jobs[first[0]].signal("TERM");
-    jobs[first[1]].signal("KILL");
+    jobs[first[0]].signal(Signal::TERM);
+    jobs[first[1]].signal(Signal::KILL);
     fs::write(cluster.path(&format!("end{}", first[2])), "").unwrap();
     let before = holders(&cluster, 17);
-    cluster.nodes[leader].start();
-    cluster.wait_ready(leader);
+    cluster.restart(leader);
 
     let ids = |cluster: &Cluster| sessions(cluster, 17).iter().map(|seat| seat["seat"].clone()).collect::<Vec<_>>();
     let kept = ids(&cluster);
-    cluster.nodes[..2].iter().for_each(|node| signal(node.pid(), "STOP"));
+    cluster.nodes[..2].iter().for_each(|node| node.signal(Signal::STOP));
     std::thread::sleep(2 * LEASE);
-    cluster.nodes[..2].iter().for_each(|node| signal(node.pid(), "CONT"));
+    cluster.nodes[..2].iter().for_each(|node| node.signal(Signal::CONT));
     cluster.write("PATCH", "/api/v1/seats/sim", &json!({"borrow_seats": 1}));
     assert_eq!((ids(&cluster), holders(&cluster, 17)), (kept, before));
 
@@ -278,7 +248,7 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
     holders(&cluster, 11);
     fs::write(cluster.path("end"), "").unwrap();
     for (number, job) in jobs.iter_mut().enumerate().filter(|(number, _)| !first[..2].contains(number)) {
-        assert_eq!(job.code(), Some(0), "job {number}: {}", line(&cluster, "errors"));
+        assert_eq!(job.wait().code(), Some(0), "job {number}: {}", wait_for_line(&cluster, "errors"));
     }
     sessions(&cluster, 0);
     let log = fs::read_to_string(cluster.path("log")).unwrap();
@@ -293,36 +263,33 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
 #[test]
 fn common_mistakes_get_helpful_messages() {
     let cluster = with_seats(1, 1, 3_600_000);
-    let said = |line: &str| String::from_utf8(cluster.cli(&line.split(' ').collect::<Vec<_>>()).stderr).expect("text");
-    assert!(said("user create ann --new-password-file none").contains("create the file first"));
-    assert_eq!(said("user create ann --role seat_holder --no-password"), "");
-    assert!(said("seat reserve sim ann 1").contains("use user:ann or group:ann"));
-    assert!(said("seat reserve sim user:anne 1").contains("user:anne not found"));
-    assert_eq!([said("seat reserve sim user:anne 0"), said("seat reserve sim user:ann 1")], ["", ""]);
+    let stderr = |line: &str| cluster.run(line).stderr();
+    cluster.run("user create ann --new-password-file none").prints_to_stderr("create the file first");
+    assert_eq!(stderr("user create ann --role seat_holder --no-password"), "");
+    cluster.run("seat reserve sim ann 1").prints_to_stderr("use user:ann or group:ann");
+    cluster.run("seat reserve sim user:anne 1").prints_to_stderr("user:anne not found");
+    assert_eq!([stderr("seat reserve sim user:anne 0"), stderr("seat reserve sim user:ann 1")], ["", ""]);
 
-    let _waiting = Process::start(&cluster, "take sim --wait 1h", "");
+    let _waiting = spawn_seat(&cluster, "take sim --wait 1h", "");
     sessions(&cluster, 1);
-    assert_eq!(said("seat queue sim"), "");
+    assert_eq!(stderr("seat queue sim"), "");
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "ann"}));
     fs::write(cluster.path("token"), token["token"].as_str().expect("a token")).expect("written");
-    assert_eq!(Process::start(&cluster, "queue sim", "").code(), Some(0));
-    assert!(line(&cluster, "errors").contains("total waiting: 1"));
+    spawn_seat(&cluster, "queue sim", "").wait().succeeds();
+    assert!(wait_for_line(&cluster, "errors").contains("total waiting: 1"));
 }
 
 #[test]
 fn a_job_runs_when_its_process_group_and_session_have_no_id() {
     // Both were created outside the new PID namespace, so they appear as 0 inside it.
-    let unshare = ["--map-root-user", "--pid", "--fork", "--mount-proc"];
-    if !Command::new("unshare").args(unshare).arg("true").status().is_ok_and(|status| status.success()) {
-        eprintln!("skipped: this system does not allow PID namespaces");
+    let unshare = || Command::new("unshare").args("--map-root-user --pid --fork --mount-proc");
+    if !unshare().arg("true").run().is_success() {
+        skip("unshare", "a test of `seat run` needs a PID namespace");
         return;
     }
     let cluster = with_seats(1, 1, 60_000);
-    let mut command = Command::new("unshare");
-    command.args(unshare).args([binary(), "seat", "run", "sim", "--addr", &cluster.nodes[0].url()]);
-    command.args(["--token-file", "token", "--", "sh", "-c", "cut -d ' ' -f 5,6 /proc/self/stat; exit 7"]);
-    let output = command.current_dir(cluster.folder.path()).stdin(Stdio::null()).output().expect("it runs");
-    assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(7), b"0 0\n".as_slice()), "{output:?}");
+    let job = unshare().arg(BINARY).args("seat run sim -- sh -c").arg("cut -d ' ' -f 5,6 /proc/self/stat; exit 7");
+    assert_eq!(cluster.with_token("token", job).run().exits(7).stdout(), "0 0\n");
     sessions(&cluster, 0);
 }
 
@@ -330,8 +297,8 @@ fn a_job_runs_when_its_process_group_and_session_have_no_id() {
 fn an_unknown_ca_is_not_a_temporary_failure() {
     let cluster = Cluster::encrypted();
     fs::write(cluster.path("token"), "never sent").expect("written");
-    assert_eq!(Process::start(&cluster, "run sim", "true").code(), Some(125));
-    let errors = line(&cluster, "errors");
+    spawn_seat(&cluster, "run sim", "true").wait().exits(125);
+    let errors = wait_for_line(&cluster, "errors");
     assert!(errors.contains("--ca ca.pem"), "{errors}");
 }
 
@@ -339,12 +306,12 @@ fn an_unknown_ca_is_not_a_temporary_failure() {
 fn a_job_with_several_seat_types_holds_all_or_none() {
     let cluster = with_seats(1, 1, 5_000);
     cluster.install(&cluster.signed(&json!({"label": "more", "seats": [{"type": "cad", "count": 1}]})));
-    let mut job = Process::start(&cluster, "run sim cad", "echo $QUARTERMASTER_SEAT >seats; exec sleep 600");
-    assert_eq!(line(&cluster, "seats"), "2 1", "cad is taken first, but listed last");
+    let mut job = spawn_seat(&cluster, "run sim cad", "echo $QUARTERMASTER_SEAT >seats; exec sleep 600");
+    assert_eq!(wait_for_line(&cluster, "seats"), "2 1", "cad is taken first, but listed last");
     cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
-    assert_eq!(job.code(), Some(75));
+    job.wait().exits(75);
     sessions(&cluster, 0);
 
-    assert_eq!(Process::start(&cluster, "run sim unknown", "true").code(), Some(125));
+    spawn_seat(&cluster, "run sim unknown", "true").wait().exits(125);
     assert_eq!(cluster.get(0, "/api/v1/seats/sim")["used"], 0);
 }

@@ -7,16 +7,16 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use quartermaster_testkit::{exchange, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, offline};
-use super::node::wait_for;
-use super::wire::exchange;
+use crate::harness::Cluster;
+use crate::node::quartermaster;
 
 const SEATS: usize = 7;
 const CLIENTS: usize = 40;
 /// The shortest lease that an operator may set.
-const LEAST_LEASE_MS: u64 = 5_000;
+const MIN_LEASE_MS: u64 = 5_000;
 
 fn with_seats(count: usize) -> Cluster {
     let cluster = Cluster::start(3);
@@ -35,9 +35,9 @@ fn take(nodes: &[SocketAddr], first: usize, token: &str, key: &str, queue: bool)
     let mut attempt = first;
     wait_for("a checkout is answered", || {
         attempt += 1;
-        let answer = exchange(nodes[attempt % nodes.len()], "POST", "/api/v1/sessions", &headers, body.as_bytes());
-        match answer {
-            Ok(answer) if matches!(answer.status, 201 | 202 | 409) => Ok((answer.status, answer.json())),
+        let response = exchange(nodes[attempt % nodes.len()], "POST", "/api/v1/sessions", &headers, body.as_bytes());
+        match response {
+            Ok(response) if matches!(response.status, 201 | 202 | 409) => Ok((response.status, response.json())),
             other => Err(format!("{other:?}")),
         }
     })
@@ -45,9 +45,9 @@ fn take(nodes: &[SocketAddr], first: usize, token: &str, key: &str, queue: bool)
 
 fn status_with(node: SocketAddr, token: &str) -> u16 {
     let headers = format!("Authorization: Bearer {token}\r\n");
-    wait_for("an answer about a token", || {
-        let answer = exchange(node, "GET", "/api/v1/whoami", &headers, b"").map_err(|error| error.to_string())?;
-        if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer.status) }
+    wait_for("a response about a token", || {
+        let response = exchange(node, "GET", "/api/v1/whoami", &headers, b"").map_err(|error| error.to_string())?;
+        if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response.status) }
     })
 }
 
@@ -55,8 +55,8 @@ fn return_seat(node: SocketAddr, token: &str, seat: u64) -> u16 {
     let headers = format!("Authorization: Bearer {token}\r\n");
     let path = format!("/api/v1/sessions/{seat}");
     wait_for("a return is answered", || {
-        let answer = exchange(node, "DELETE", &path, &headers, b"").map_err(|error| error.to_string())?;
-        if matches!(answer.status, 503 | 504) { Err(format!("{answer:?}")) } else { Ok(answer.status) }
+        let response = exchange(node, "DELETE", &path, &headers, b"").map_err(|error| error.to_string())?;
+        if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response.status) }
     })
 }
 
@@ -67,11 +67,11 @@ fn many_logins_race_for_few_seats_while_the_leader_is_killed() {
     let answered = AtomicUsize::new(0);
     let leader = cluster.leader();
     let token = cluster.token.clone();
-    let answers: Vec<(u16, Value)> = thread::scope(|scope| {
+    let responses: Vec<(u16, Value)> = thread::scope(|scope| {
         let client = |number: usize| {
-            let answer = take(&nodes, number, &token, &format!("race {number}"), false);
+            let response = take(&nodes, number, &token, &format!("race {number}"), false);
             answered.fetch_add(1, Ordering::Relaxed);
-            answer
+            response
         };
         let first: Vec<_> = (0..CLIENTS / 2).map(|number| scope.spawn(move || client(number))).collect();
         let second: Vec<_> = (CLIENTS / 2..CLIENTS).map(|number| scope.spawn(move || client(number))).collect();
@@ -82,14 +82,13 @@ fn many_logins_race_for_few_seats_while_the_leader_is_killed() {
         cluster.nodes[leader].kill();
         first.into_iter().chain(second).map(|thread| thread.join().expect("every client is answered")).collect()
     });
-    let granted: Vec<&Value> = answers.iter().filter(|(status, _)| *status == 201).map(|(_, seat)| seat).collect();
+    let granted: Vec<&Value> = responses.iter().filter(|(status, _)| *status == 201).map(|(_, seat)| seat).collect();
     let ids: BTreeSet<u64> = granted.iter().filter_map(|seat| seat["seat"].as_u64()).collect();
-    assert_eq!((granted.len(), ids.len()), (SEATS, SEATS), "exactly the seats there are: {answers:?}");
-    for (_, refused) in answers.iter().filter(|(status, _)| *status == 409) {
+    assert_eq!((granted.len(), ids.len()), (SEATS, SEATS), "exactly the seats there are: {responses:?}");
+    for (_, refused) in responses.iter().filter(|(status, _)| *status == 409) {
         assert_eq!(refused["error"]["code"], "no_seat_left");
     }
-    cluster.nodes[leader].start();
-    cluster.wait_ready(leader);
+    cluster.restart(leader);
     for index in 0..3 {
         let kind = cluster.get(index, "/api/v1/seats/review");
         assert_eq!((kind["used"].as_u64(), kind["free"].as_u64()), (Some(SEATS as u64), Some(0)), "at node {index}");
@@ -144,7 +143,7 @@ fn a_queue_keeps_its_order_when_the_leader_is_killed() {
             assert_eq!(entries.collect::<Vec<_>>(), rest, "the queue at node {index}");
         }
         let held = holder["seat"].as_u64().expect("an id");
-        cluster.ask_any("DELETE", &format!("/api/v1/sessions/{held}"), b"").expect("a node answers");
+        cluster.request_any("DELETE", &format!("/api/v1/sessions/{held}"), b"").expect("a node answers");
         let granted = wait_for("the next one in the queue has the seat", || {
             let (status, seat) = take(&nodes, number, &token, &format!("waits {number}"), true);
             if status == 201 { Ok(seat) } else { Err(seat.to_string()) }
@@ -154,8 +153,7 @@ fn a_queue_keeps_its_order_when_the_leader_is_killed() {
         assert!((0..3).filter(|index| *index != leader).all(|index| status_with(nodes[index], &seat_token) == 200));
         holder = granted;
     }
-    cluster.nodes[leader].start();
-    cluster.wait_ready(leader);
+    cluster.restart(leader);
     cluster.wait_until_equal();
     let day = cluster.get(leader, "/api/v1/seats/review/history")["items"][0].clone();
     assert_eq!(
@@ -173,15 +171,15 @@ fn a_long_poll_is_answered_when_its_turn_comes() {
         let waits = scope.spawn(|| {
             let request = json!({"type": "review", "queue": true, "token": true, "wait_ms": 20_000});
             wait_for("the seat is granted", || {
-                let answer = cluster.write("POST", "/api/v1/sessions", &request);
-                if answer["state"] == "held" { Ok(answer) } else { Err(answer.to_string()) }
+                let response = cluster.write("POST", "/api/v1/sessions", &request);
+                if response["state"] == "held" { Ok(response) } else { Err(response.to_string()) }
             })
         });
         wait_for("somebody is in the queue", || match cluster.get(1, "/api/v1/seats/review")["waiting"].as_u64() {
             Some(1) => Ok(()),
             other => Err(format!("{other:?}")),
         });
-        cluster.ask_any("DELETE", &format!("/api/v1/sessions/{seat}"), b"").expect("a node answers");
+        cluster.request_any("DELETE", &format!("/api/v1/sessions/{seat}"), b"").expect("a node answers");
         waits.join().expect("the long poll is answered")
     });
     let token = granted["token"].as_str().expect("a token");
@@ -204,12 +202,8 @@ fn no_seat_is_claimed_for_a_client_that_went_away() {
         other => Err(format!("{other:?}")),
     });
     drop(waits);
-    cluster.ask_any("DELETE", &format!("/api/v1/sessions/{}", held["seat"]), b"").expect("a node answers");
-    wait_for("the node answers nobody but us", || {
-        let answer = exchange(node.metrics, "GET", "/metrics", "", b"").map_err(|error| error.to_string())?;
-        let text = String::from_utf8_lossy(&answer.body).into_owned();
-        if text.contains("quartermaster_http_requests_in_flight 1\n") { Ok(()) } else { Err(text) }
-    });
+    cluster.request_any("DELETE", &format!("/api/v1/sessions/{}", held["seat"]), b"").expect("a node answers");
+    wait_for_text("quartermaster_http_requests_in_flight 1\n", || node.scrape());
     let kind = cluster.get(0, "/api/v1/seats/review");
     assert_eq!((kind["used"].as_u64(), kind["waiting"].as_u64()), (Some(1), Some(0)), "the seat was granted: {kind}");
     let journal = cluster.get(0, "/api/v1/journal?after=0&limit=1000");
@@ -222,7 +216,7 @@ fn no_seat_is_claimed_for_a_client_that_went_away() {
 #[test]
 fn an_expired_seat_is_granted_to_a_long_poll_across_a_failover() {
     let mut cluster = with_seats(1);
-    cluster.write("PATCH", "/api/v1/seats/review", &json!({"lease_ms": LEAST_LEASE_MS}));
+    cluster.write("PATCH", "/api/v1/seats/review", &json!({"lease_ms": MIN_LEASE_MS}));
     let (leader, token) = (cluster.leader(), cluster.token.clone());
     let alive: Vec<SocketAddr> =
         (0..3).filter(|index| *index != leader).map(|index| cluster.nodes[index].api).collect();
@@ -250,8 +244,7 @@ fn an_expired_seat_is_granted_to_a_long_poll_across_a_failover() {
     assert!(alive.iter().all(|node| status_with(*node, seat_token) == 200), "good on every node from the answer on");
     let ended_token = dead["token"].as_str().expect("a token");
     assert!(alive.iter().all(|node| status_with(*node, ended_token) == 401), "good on none after the session's end");
-    cluster.nodes[leader].start();
-    cluster.wait_ready(leader);
+    cluster.restart(leader);
     assert_eq!(status_with(cluster.nodes[leader].api, ended_token), 401);
     cluster.wait_until_equal();
 }
@@ -261,26 +254,19 @@ fn a_borrowed_seat_has_a_proof_that_needs_no_cluster() {
     let cluster = with_seats(2);
     let (proof, seat_token) = (cluster.path("laptop.proof"), cluster.path("seat.token"));
     let [proof, seat_token] = [proof, seat_token].map(|path| path.to_string_lossy().into_owned());
-    let taken = cluster.cli(&["seat", "take", "review", "--workers", "2", "--token-out", &seat_token, "-o", "json"]);
-    assert!(taken.status.success(), "{taken:?}");
-    let taken: Value = serde_json::from_slice(&taken.stdout).expect("JSON");
+    let taken =
+        cluster.run(&format!("seat take review --workers 2 --token-out {seat_token} -o json")).succeeds().json();
     assert!(taken.get("token").is_none(), "a token goes into its file only");
     let id = taken["seat"].to_string();
-    let refused = cluster.cli(&["seat", "borrow", &id, "--for", "48h", "--out", &proof]);
-    assert_eq!(refused.status.code(), Some(6), "{refused:?}");
-    assert!(cluster.cli(&["seat", "rules", "review", "--borrow-seats", "1"]).status.success());
-    let tried = cluster.cli(&["--dry-run", "seat", "borrow", &id, "--for", "48h", "--out", &proof, "-o", "json"]);
-    assert!(tried.status.success(), "{tried:?}");
-    let tried: Value = serde_json::from_slice(&tried.stdout).expect("JSON");
+    cluster.run(&format!("seat borrow {id} --for 48h --out {proof}")).exits(6);
+    cluster.run("seat rules review --borrow-seats 1").succeeds();
+    let tried = cluster.run(&format!("--dry-run seat borrow {id} --for 48h --out {proof} -o json")).succeeds().json();
     assert_eq!((&tried["state"], tried.get("proof")), (&json!("borrowed"), Some(&Value::Null)));
     assert!(!std::path::Path::new(&proof).exists(), "a dry run gives no proof");
-    let borrowed = cluster.cli(&["seat", "borrow", &id, "--for", "48h", "--out", &proof]);
-    assert!(borrowed.status.success(), "{borrowed:?}");
+    cluster.run(&format!("seat borrow {id} --for 48h --out {proof}")).succeeds();
     let authority = cluster.path("operator/ca.pem").to_string_lossy().into_owned();
-    let check = |file: &str| offline(&["seat", "verify", file, "--ca", &authority, "-o", "json"]);
-    let good = check(&proof);
-    assert!(good.status.success(), "{good:?}");
-    let good: Value = serde_json::from_slice(&good.stdout).expect("JSON");
+    let check = |file: &str| quartermaster(&format!("seat verify {file} --ca {authority} -o json")).run();
+    let good = check(&proof).succeeds().json();
     assert_eq!((&good["type"], &good["workers"], &good["user"]), (&json!("review"), &json!(2), &json!("admin")));
 
     let text = std::fs::read_to_string(&proof).expect("a proof");
@@ -289,14 +275,10 @@ fn a_borrowed_seat_has_a_proof_that_needs_no_cluster() {
     document["payload"] = json!(format!("{}{}", &payload[1..], &payload[..1]));
     let bent = cluster.path("bent.proof").to_string_lossy().into_owned();
     std::fs::write(&bent, document.to_string()).expect("written");
-    assert_eq!(check(&bent).status.code(), Some(6));
+    check(&bent).exits(6);
 
-    let list = cluster.cli(&["seat", "list"]);
-    let shown = String::from_utf8_lossy(&list.stdout).into_owned();
-    assert!(shown.contains("review") && shown.contains("BORROWED"), "{shown}");
-    for command in [vec!["seat", "release", &id], vec!["seat", "release", &id, "--even-borrowed"]] {
-        let done = cluster.cli(&command);
-        assert_eq!(done.status.success(), command.len() > 3, "{done:?}");
-    }
-    assert_eq!(cluster.cli(&["seat", "return", &id]).status.code(), Some(7));
+    cluster.run("seat list").prints_to_stdout("review").prints_to_stdout("BORROWED");
+    cluster.run(&format!("seat release {id}")).fails();
+    cluster.run(&format!("seat release {id} --even-borrowed")).succeeds();
+    cluster.run(&format!("seat return {id}")).exits(7);
 }

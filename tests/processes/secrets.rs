@@ -2,18 +2,14 @@
 
 use std::fs;
 
+use quartermaster_testkit::exchange;
 use serde_json::json;
 
-use super::files::files_under;
-use super::harness::{Cluster, PASSWORD};
-use super::wire::exchange;
+use crate::files::{contains_text, files_under};
+use crate::harness::{Cluster, PASSWORD};
 
 const USERS_PASSWORD: &str = "wrenches-and-9-spanners";
 const WRONG_PASSWORD: &str = "mistyped-secret-4711";
-
-fn holds(text: &[u8], secret: &str) -> bool {
-    text.windows(secret.len()).any(|window| window == secret.as_bytes())
-}
 
 #[test]
 fn no_secret_is_in_logs_files_journal_or_metrics() {
@@ -25,10 +21,10 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
     let made = cluster.write("POST", "/api/v1/tokens", &json!({"label": "robot"}));
     let api_token = made["token"].as_str().expect("a token is answered once").to_owned();
     let login = json!({"username": "dora", "password": USERS_PASSWORD}).to_string();
-    let session = cluster.ask(1, "POST", "/api/v1/login", login.as_bytes()).expect("an answer");
+    let session = cluster.request(1, "POST", "/api/v1/login", login.as_bytes()).expect("a response");
     let session = session.expect_ok("login")["token"].as_str().expect("a token").to_owned();
     let wrong = json!({"username": "dora", "password": WRONG_PASSWORD}).to_string();
-    let refused = cluster.ask(2, "POST", "/api/v1/login", wrong.as_bytes()).expect("an answer");
+    let refused = cluster.request(2, "POST", "/api/v1/login", wrong.as_bytes()).expect("a response");
     assert_eq!(refused.status, 401, "{refused:?}");
     let ticket = cluster.path("leak.ticket");
     cluster.ticket(&ticket);
@@ -53,13 +49,13 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
         shown.push((format!("log of {}", node.name), node.log_text().into_bytes()));
         let metrics = exchange(node.metrics, "GET", "/metrics", "", b"").expect("metrics");
         shown.push((format!("metrics of {}", node.name), metrics.body));
-        let journal = cluster.ask(index, "GET", "/api/v1/journal?after=0&limit=1000", b"").expect("the journal");
+        let journal = cluster.request(index, "GET", "/api/v1/journal?after=0&limit=1000", b"").expect("the journal");
         assert!(journal.body.len() > 1000, "{journal:?}");
         shown.push((format!("journal of {}", node.name), journal.body));
     }
     for path in ["users", "users/dora", "tokens", "licenses", "keys", "settings", "cluster", "messages"] {
-        let answer = cluster.ask(0, "GET", &format!("/api/v1/{path}"), b"").expect("an answer");
-        shown.push((format!("GET {path}"), answer.body));
+        let response = cluster.request(0, "GET", &format!("/api/v1/{path}"), b"").expect("a response");
+        shown.push((format!("GET {path}"), response.body));
     }
     let mut hidden = secrets.to_vec();
     hidden.push(("a license's signature", signature));
@@ -70,17 +66,17 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
     hidden.retain(|(what, line)| *what != "a ticket's line" || !public.contains(line.as_str()));
     for (place, text) in &shown {
         for (what, secret) in &hidden {
-            assert!(!holds(text, secret), "{what} stands in the {place}");
+            assert!(!contains_text(text, secret), "{what} stands in the {place}");
         }
     }
 
     // what lies on the disks: hashes only
     for node in &mut cluster.nodes {
-        assert!(node.stop().success());
+        node.stop().succeeds();
         for file in files_under(&node.data) {
             let bytes = fs::read(&file).expect("a file of the node");
             for (what, secret) in &secrets {
-                assert!(!holds(&bytes, secret), "{what} stands in {}", file.display());
+                assert!(!contains_text(&bytes, secret), "{what} stands in {}", file.display());
             }
         }
     }
@@ -92,18 +88,19 @@ fn reading_a_license_requires_permission() {
     let all = cluster.get(0, "/api/v1/licenses");
     let signed = all["items"].as_array().and_then(|items| items.iter().find(|item| item["format"] == "native"));
     let id = signed.expect("a license")["id"].as_str().expect("an id").to_owned();
-    let text = cluster.ask(0, "GET", &format!("/api/v1/licenses/{id}/text"), b"").expect("an answer");
+    let text = cluster.request(0, "GET", &format!("/api/v1/licenses/{id}/text"), b"").expect("a response");
     assert_eq!(text.status, 200);
-    assert!(holds(&text.body, "BEGIN QUARTERMASTER LICENSE"));
+    assert!(contains_text(&text.body, "BEGIN QUARTERMASTER LICENSE"));
     cluster.write("POST", "/api/v1/users", &json!({"name": "eve", "password": USERS_PASSWORD, "roles": ["viewer"]}));
     let login = json!({"username": "eve", "password": USERS_PASSWORD}).to_string();
-    let session = cluster.ask(0, "POST", "/api/v1/login", login.as_bytes()).expect("an answer").expect_ok("login");
+    let session = cluster.request(0, "POST", "/api/v1/login", login.as_bytes()).expect("a response").expect_ok("login");
     let token = session["token"].as_str().expect("a token");
-    let refused = cluster.nodes[0].ask("GET", &format!("/api/v1/licenses/{id}/text"), token, b"").expect("an answer");
+    let refused =
+        cluster.nodes[0].request("GET", &format!("/api/v1/licenses/{id}/text"), token, b"").expect("a response");
     assert_eq!(refused.status, 403, "{refused:?}");
-    let listed = cluster.nodes[0].ask("GET", "/api/v1/licenses", token, b"").expect("an answer");
+    let listed = cluster.nodes[0].request("GET", "/api/v1/licenses", token, b"").expect("a response");
     assert_eq!(listed.status, 200, "a viewer sees that there is one");
-    assert!(!holds(&listed.body, "BEGIN QUARTERMASTER LICENSE"));
+    assert!(!contains_text(&listed.body, "BEGIN QUARTERMASTER LICENSE"));
 }
 
 #[test]

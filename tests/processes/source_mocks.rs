@@ -1,9 +1,6 @@
 //! Mock license servers, both as their vendors document them and broken. The first path segment selects one.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex};
-
+use quartermaster_testkit::{MockServer, Reaction, Response};
 use serde_json::{Value, json};
 
 /// In responses and credentials; it must show nowhere else.
@@ -12,34 +9,11 @@ pub(crate) const SECRET: &str = "s3cr3t";
 const LATER: u64 = 2_000_000_000;
 const EARLIER: u64 = 1_600_000_000;
 
-pub(crate) struct Mocks {
-    pub(crate) address: SocketAddr,
-    /// The heads of all requests.
-    pub(crate) requests: Arc<Mutex<Vec<String>>>,
+pub(crate) fn license_servers() -> MockServer {
+    MockServer::start(|request| respond(&request.target))
 }
 
-impl Mocks {
-    pub(crate) fn start() -> Mocks {
-        let (listener, requests) =
-            (TcpListener::bind("127.0.0.1:0").expect("a port"), Arc::<Mutex<Vec<String>>>::default());
-        let (address, log) = (listener.local_addr().expect("an address"), Arc::clone(&requests));
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
-                let head = lines.collect::<Vec<_>>().join("\n");
-                let response = response(head.split(' ').nth(1).unwrap_or("/"));
-                log.lock().expect("no panic").push(head);
-                drop(stream.write_all(response.as_bytes()));
-            }
-        });
-        Mocks { address, requests }
-    }
-}
-
-fn response(target: &str) -> String {
-    let http = |status: u16, body: &str| {
-        format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
-    };
+fn respond(target: &str) -> Reaction {
     let (server, path) = target[1..].split_once('/').unwrap_or_default();
     let (status, body) = match server {
         // The user of this server may only read the routes that version 0.3 needed.
@@ -53,13 +27,17 @@ fn response(target: &str) -> String {
         "redis-5" | "redis-7" => (200, redis(server == "redis-7")),
         "denied" => (401, json!(SECRET)),
         "other" => (200, json!({ "entry": SECRET, "expired": SECRET })),
-        "empty" => return http(200, ""),
-        "cut" => return http(200, &format!("{{\"key\": \"{SECRET}\"}}")).replace("\"}", ""),
-        "dense" => return http(200, &format!("{{\"entry\":[{}0]}}", "{\"a\":0},".repeat(2_000_000))),
-        "huge" => return http(200, &" ".repeat(17 << 20)),
-        _ => return "HTTP/1.1 302 X\r\nlocation: /redis-7/v1/license\r\ncontent-length: 0\r\n\r\n".to_owned(),
+        "empty" => return Reaction::respond(200, ""),
+        "cut" => {
+            let body = json!({"key": SECRET}).to_string();
+            let length = body.len() - 2;
+            return Reaction::Truncate(Response::new(200, body), length);
+        }
+        "dense" => return Reaction::respond(200, format!("{{\"entry\":[{}0]}}", "{\"a\":0},".repeat(2_000_000))),
+        "huge" => return Reaction::respond(200, " ".repeat(17 << 20)),
+        _ => return Reaction::Respond(Response::new(302, "").with_header("location", "/redis-7/v1/license")),
     };
-    http(status, &body.to_string())
+    Reaction::respond(status, body.to_string())
 }
 
 /// Two entries a page, whatever `count` says.

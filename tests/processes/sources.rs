@@ -2,21 +2,16 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::process::Output;
 
+use quartermaster_testkit::{Command, Output, noon_zone};
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, PASSWORD, offline};
-use super::source_mocks::{Mocks, SECRET};
+use crate::harness::{Cluster, PASSWORD};
+use crate::node::{BINARY, quartermaster};
+use crate::source_mocks::{SECRET, license_servers};
 
 fn source(name: &str, kind: &str, url: &str, more: &str) -> String {
-    format!("[[source]]\nname = '{name}'\nkind = '{kind}'\nurl = '{url}'\nzone = '{}'\n{more}\n", midday_zone())
-}
-
-/// Far from its midnight, when counters are not read.
-fn midday_zone() -> String {
-    let seconds = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_secs().cast_signed();
-    format!("Etc/GMT{:+}", seconds / 3_600 % 24 - 12)
+    format!("[[source]]\nname = '{name}'\nkind = '{kind}'\nurl = '{url}'\nzone = '{}'\n{more}\n", noon_zone())
 }
 
 fn run_agent(cluster: &Cluster, sources: &str) -> Output {
@@ -24,7 +19,7 @@ fn run_agent(cluster: &Cluster, sources: &str) -> Output {
     fs::write(&token, &cluster.token).expect("written");
     let head = format!("state_dir = '{state}'\naddr = ['{}']\ntoken_file = '{token}'", cluster.nodes[0].url());
     fs::write(&config, format!("\u{feff}{head}\n{sources}").replace('\n', "\r\n")).expect("written");
-    offline(&["agent", "--config", &config, "--once"])
+    quartermaster(&format!("agent --config {config} --once")).run()
 }
 
 /// Each source in a line: its problem, its next expiry, and its meters.
@@ -43,7 +38,7 @@ fn summary(cluster: &Cluster) -> Vec<String> {
 
 #[test]
 fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
-    let (cluster, mocks) = (Cluster::start(1), Mocks::start());
+    let (cluster, mocks) = (Cluster::start(1), license_servers());
     let expected = [
         "cut unreadable null",
         "denied unauthorized null",
@@ -67,51 +62,41 @@ fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
         let kind = name.split_once('-').map_or("redis", |(kind, _)| kind);
         source(name, kind, &format!("http://{}/{name}/", mocks.address), &format!("token_file = {token:?}"))
     });
-    let attempts = || mocks.requests.lock().unwrap().iter().filter(|head| head.contains("/denied/")).count();
-    let mut said = String::new();
+    let attempts = || mocks.requests().iter().filter(|request| request.target.contains("/denied/")).count();
+    let mut printed = String::new();
     for _ in 0..2 {
         let output = run_agent(&cluster, &sources.concat());
-        said += &String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && said.contains("7 of 14 sources"), "{said}");
+        printed += &output.stderr();
+        assert!(!output.is_success() && printed.contains("7 of 14 sources"), "{printed}");
         assert_eq!((summary(&cluster), attempts()), (expected.map(str::to_owned).to_vec(), 1));
     }
     fs::write(&token, SECRET).unwrap();
     run_agent(&cluster, &sources.concat());
     assert_eq!(attempts(), 2, "a new credential is tried at once");
-    assert!(
-        mocks.requests.lock().unwrap().iter().all(|head| head.starts_with("GET ") && head.contains("Bearer s3cr3t"))
-    );
+    for request in mocks.requests() {
+        assert_eq!((request.method.as_str(), request.header("authorization")), ("GET", Some("Bearer s3cr3t")));
+    }
     assert_eq!(cluster.get(0, "/api/v1/slaves")["total"], 0, "an agent without watches is no slave");
 
-    let checked = offline(&["source", "check", "--config", &cluster.path("agent.toml").display().to_string()]);
-    assert_eq!(checked.status.code(), Some(5));
-    let commands: [&[&str]; 7] = [
-        &["list"],
-        &["list"],
-        &["licenses"],
-        &["licenses"],
-        &["show", "splunk-6"],
-        &["show", "splunk-9"],
-        &["history", "redis-7"],
-    ];
-    for (output, words) in
-        commands.map(|words| cluster.cli(&[&["source"], words].concat())).iter().chain([&checked]).zip([
-            "failing",
-            "unlicensed",
-            "11 shards of 64 shards",
-            "3 resource units of 4 resource units (estimate)",
-            "4 of 5 warnings in 30 days",
-            "403 Forbidden; grant the user the capability license_read",
-            "9 shards of 48 shards",
-            "denied (redis): unauthorized: GET /v1/license: 401",
-        ])
-    {
-        assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{words}: {output:?}");
-        said += &format!("{output:?}");
+    let checked = quartermaster(&format!("source check --config {}", cluster.path("agent.toml").display())).run();
+    checked.exits(5);
+    checked.prints_to_stdout("denied (redis): unauthorized: GET /v1/license: 401");
+    printed += &checked.text();
+
+    for (line, expected) in [
+        ("source list", "failing"),
+        ("source list", "unlicensed"),
+        ("source licenses", "11 shards of 64 shards"),
+        ("source licenses", "3 resource units of 4 resource units (estimate)"),
+        ("source show splunk-6", "4 of 5 warnings in 30 days"),
+        ("source show splunk-9", "403 Forbidden; grant the user the capability license_read"),
+        ("source history redis-7", "9 shards of 48 shards"),
+    ] {
+        printed += &cluster.run(line).prints_to_stdout(expected).text();
     }
-    said += &cluster.get(0, "/api/v1/journal?limit=0").to_string();
+    printed += &cluster.get(0, "/api/v1/journal?limit=0").to_string();
     assert!(
-        !said.contains(SECRET)
+        !printed.contains(SECRET)
             && !cluster.get(0, "/api/v1/journal?limit=0").to_string().contains(&mocks.address.to_string())
     );
 }
@@ -124,23 +109,19 @@ fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certifi
         ["own.pem", "claims", "own.lic", "source.password"].map(|name| cluster.path(name).display().to_string());
     fs::write(&password, PASSWORD).unwrap();
     fs::write(&claims, json!({"shards_limit": 8, "expiration_date": "2099-01-01"}).to_string()).unwrap();
-    offline(&["license", "keygen", "--out", &key]);
-    let signed =
-        offline(&["license", "sign", "--format", "redis", "--key", &key, "--claims", &claims, "--out", &license]);
+    quartermaster(&format!("license keygen --out {key}")).run().succeeds();
+    quartermaster(&format!("license sign --format redis --key {key} --claims {claims} --out {license}"))
+        .run()
+        .succeeds();
     for other in [&plain, &encrypted] {
         let ca = other.nodes[0].data.join("identity/ca.pem").display().to_string();
-        other.cli(&["key", "trust", &format!("{key}.pub"), "--ca", &ca]);
-        let added = other.cli(&["license", "add", &license, "--ca", &ca]);
-        assert!(added.status.success(), "{signed:?} {added:?}");
+        other.run(&format!("key trust {key}.pub --ca {ca}")).succeeds();
+        other.run(&format!("license add {license} --ca {ca}")).succeeds();
     }
     let identity = encrypted.nodes[0].data.join("identity");
-    let mut openssl = std::process::Command::new("openssl");
-    let printed = openssl
-        .args(["x509", "-noout", "-fingerprint", "-sha256", "-in"])
-        .arg(identity.join("api.pem"))
-        .output()
-        .unwrap();
-    let hash = String::from_utf8_lossy(&printed.stdout).trim().to_owned();
+    let printed =
+        Command::new("openssl").args("x509 -noout -fingerprint -sha256 -in").arg(identity.join("api.pem")).run();
+    let hash = printed.stdout().trim().to_owned();
     let mut sources = String::new();
     for (name, kinds, other, trust) in [
         ("plain", &["splunk", "elastic", "redis"][..], &plain, String::new()),
@@ -176,24 +157,25 @@ fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certifi
         source("a", "redis", "https://u:p@lm.example", ""),
         source("a", "flexnet", "https://a", ""),
     ] {
-        assert_eq!(run_agent(&cluster, &wrong).status.code(), Some(2), "{wrong}");
+        assert_eq!(run_agent(&cluster, &wrong).code(), Some(2), "{wrong}");
     }
 }
 
 #[test]
-fn a_user_of_another_slave_is_told_which_source_it_may_not_report_on() {
+fn the_error_names_the_source_that_a_user_may_not_report_on() {
     let mut cluster = Cluster::start(1);
-    cluster.cli(&["user", "create", "one", "--role", "reporter", "--slave", "search", "--no-password"]);
+    cluster.run("user create one --role reporter --slave search --no-password").succeeds();
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "one"}));
     cluster.token = token["token"].as_str().expect("a token").to_owned();
-    let output = run_agent(&cluster, &source("cache", "redis", &cluster.nodes[0].url(), ""));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("may not report on the source cache"), "{output:?}");
+    run_agent(&cluster, &source("cache", "redis", &cluster.nodes[0].url(), ""))
+        .prints_to_stderr("may not report on the source cache");
 }
 
 #[test]
 fn certificates_are_verified_before_a_credential_is_sent() {
-    let mut tool = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tool"));
-    let output = tool.arg("sources.connections").env("QUARTERMASTER_BIN", env!("CARGO_BIN_EXE_quartermaster")).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tool"))
+        .arg("sources.connections")
+        .env("QUARTERMASTER_BIN", BINARY)
+        .run()
+        .succeeds();
 }

@@ -1,17 +1,15 @@
 //! Splunk's API on real nodes: the vendor's own library, its Ansible role's calls, many editors at once, long lists.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::thread;
 
-use serde_json::Value;
+use quartermaster_testkit::{Response, exchange, wait_for};
+use serde_json::{Value, json};
 
-use super::harness::{ADMIN, Cluster, PASSWORD, offline};
-use super::node::wait_for;
-use super::vendor;
-use super::wire::{Answer, exchange};
+use crate::harness::{ADMIN, Cluster, PASSWORD};
+use crate::vendor;
 
 /// What the vendor's command-line tool and its Ansible role send: a password on every request.
 fn basic() -> String {
@@ -21,49 +19,37 @@ fn basic() -> String {
 }
 
 /// One request at one node; sent again while the node has no leader.
-fn ask(cluster: &Cluster, node: usize, method: &str, path: &str, form: &str) -> Answer {
+fn request(cluster: &Cluster, node: usize, method: &str, path: &str, form: &str) -> Response {
     let headers = format!("Authorization: Splunk {}\r\n", cluster.token);
-    ask_with(cluster, node, &headers, (method, path, form))
+    request_with(cluster, node, &headers, (method, path, form))
 }
 
-fn ask_with(cluster: &Cluster, node: usize, headers: &str, (method, path, form): (&str, &str, &str)) -> Answer {
+fn request_with(cluster: &Cluster, node: usize, headers: &str, (method, path, form): (&str, &str, &str)) -> Response {
     wait_for(&format!("{method} {path}"), || {
-        let answer = exchange(cluster.nodes[node].api, method, path, headers, form.as_bytes());
-        let answer = answer.map_err(|error| error.to_string())?;
-        if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
+        let response = exchange(cluster.nodes[node].api, method, path, headers, form.as_bytes());
+        let response = response.map_err(|error| error.to_string())?;
+        if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
     })
 }
 
-fn content(answer: &Answer) -> Value {
-    answer.json()["entry"][0]["content"].clone()
-}
-
-/// A license in the vendor's own format, by the issuer that the cluster trusts.
-fn xml_license(cluster: &Cluster) -> String {
-    cluster.signed_license("1GB");
-    let [key, claims, out] = ["issuer.pem", "xml.json", "signed.lic"].map(|name| cluster.folder.path().join(name));
-    fs::write(&claims, r#"{"label": "Example Corp production", "quota": "10GB"}"#).expect("a claims file");
-    let [key, claims, file] = [&key, &claims, &out].map(|path| path.to_string_lossy().into_owned());
-    let output =
-        offline(&["license", "sign", "--format", "splunk", "--key", &key, "--claims", &claims, "--out", &file]);
-    assert!(output.status.success(), "license sign: {output:?}");
-    fs::read_to_string(&out).expect("a signed license")
+fn content(response: &Response) -> Value {
+    response.json()["entry"][0]["content"].clone()
 }
 
 fn library(version: &str) {
     let cluster = Cluster::start(3);
-    let license = xml_license(&cluster);
+    let license = cluster.signed_as("splunk", &json!({"label": "Example Corp production", "quota": "10GB"}));
     vendor::run(&format!("splunk-sdk-{version}"), "splunk.py", &cluster, &[("QM_LICENSE", &license)]);
     cluster.wait_until_equal();
 }
 
 #[test]
-fn the_vendors_python_library_2_1_1_works_with_each_request_at_another_node() {
+fn python_sdk_2_1_1_works_across_nodes() {
     library("2.1.1");
 }
 
 #[test]
-fn the_vendors_python_library_3_0_1_works_with_each_request_at_another_node() {
+fn python_sdk_3_0_1_works_across_nodes() {
     library("3.0.1");
 }
 
@@ -81,13 +67,13 @@ fn the_vendors_ansible_role_activates_free_through_any_node() {
     let cluster = Cluster::start(2);
     let headers = format!("{}Content-Type: application/json\r\n", basic());
     let group = "/services/licenser/groups/Free";
-    let before = ask_with(&cluster, 0, &headers, ("GET", &format!("{group}?output_mode=json"), ""));
+    let before = request_with(&cluster, 0, &headers, ("GET", &format!("{group}?output_mode=json"), ""));
     assert_eq!((before.status, &content(&before)["is_active"]), (200, &Value::Bool(false)), "{before:?}");
-    let done = ask_with(&cluster, 1, &headers, ("POST", group, "is_active=1"));
+    let done = request_with(&cluster, 1, &headers, ("POST", group, "is_active=1"));
     assert_eq!(done.status, 200, "{done:?}");
-    let after = ask_with(&cluster, 0, &headers, ("GET", &format!("{group}?output_mode=json"), ""));
+    let after = request_with(&cluster, 0, &headers, ("GET", &format!("{group}?output_mode=json"), ""));
     assert_eq!(content(&after)["is_active"], Value::Bool(true), "{after:?}");
-    let info = ask_with(&cluster, 1, &headers, ("GET", "/services/server/info?output_mode=json", ""));
+    let info = request_with(&cluster, 1, &headers, ("GET", "/services/server/info?output_mode=json", ""));
     let roles = content(&info)["server_roles"].to_string();
     assert!(roles.contains("license_master") && content(&info)["isFree"] == Value::Bool(true), "{info:?}");
 }
@@ -100,11 +86,11 @@ const EDITS: usize = 5;
 /// Every editor writes quota, description and slaves of its own pool together, reads them at another node, and adds
 /// itself to a shared pool: no edit is torn, none vanishes.
 #[test]
-fn two_hundred_editors_at_once_never_see_a_torn_or_vanished_edit() {
+fn concurrent_pool_edits_are_atomic_and_never_lost() {
     let cluster = Cluster::start(3);
     let license = cluster.signed_license("1TB");
     cluster.install(&license);
-    let shared = ask(&cluster, 0, "POST", "/services/licenser/pools", "name=shared&quota=1MB&stack_id=enterprise");
+    let shared = request(&cluster, 0, "POST", "/services/licenser/pools", "name=shared&quota=1MB&stack_id=enterprise");
     assert_eq!(shared.status, 201, "{shared:?}");
     thread::scope(|scope| {
         for editor in 0..EDITORS {
@@ -114,7 +100,7 @@ fn two_hundred_editors_at_once_never_see_a_torn_or_vanished_edit() {
     });
     let path = "/services/licenser/pools/shared?output_mode=json";
     for node in 0..3 {
-        let found = content(&ask(&cluster, node, "GET", path, ""));
+        let found = content(&request(&cluster, node, "GET", path, ""));
         let slaves: BTreeSet<&str> =
             found["slaves"].as_array().expect("a list").iter().filter_map(Value::as_str).collect();
         assert_eq!(slaves.len(), EDITORS * EDITS, "an edit vanished at node {node}");
@@ -126,19 +112,19 @@ fn edit(cluster: &Cluster, editor: usize) {
     let name = format!("pool{editor}");
     let target = format!("/services/licenser/pools/{name}?output_mode=json");
     let made = format!("name={name}&quota=1&stack_id=enterprise&output_mode=json");
-    let made = ask(cluster, editor % 3, "POST", "/services/licenser/pools", &made);
+    let made = request(cluster, editor % 3, "POST", "/services/licenser/pools", &made);
     assert_eq!(made.status, 201, "{made:?}");
     for round in 1..=EDITS {
         let form = format!("quota={round}KB&description=turn+{round}&slaves=own{editor}-{round}");
-        let edited = ask(cluster, (editor + round) % 3, "POST", &target, &form);
+        let edited = request(cluster, (editor + round) % 3, "POST", &target, &form);
         assert_eq!(edited.status, 200, "{edited:?}");
-        let found = content(&ask(cluster, (editor + round + 1) % 3, "GET", &target, ""));
+        let found = content(&request(cluster, (editor + round + 1) % 3, "GET", &target, ""));
         let seen = (&found["quota"], &found["description"], &found["slaves"][0]);
         let expected =
             (Value::from(round << 10), format!("turn {round}").into(), format!("own{editor}-{round}").into());
         assert_eq!(seen, (&expected.0, &expected.1, &expected.2), "torn or vanished at turn {round}: {found}");
         let form = format!("append_slaves=1&slaves=shared{editor}-{round}");
-        let shared = ask(cluster, (editor + round) % 3, "POST", "/services/licenser/pools/shared", &form);
+        let shared = request(cluster, (editor + round) % 3, "POST", "/services/licenser/pools/shared", &form);
         assert_eq!(shared.status, 200, "{shared:?}");
     }
 }
@@ -158,16 +144,16 @@ fn lists_of_a_hundred_thousand_slaves_page_and_stream_in_bounded_memory() {
     cluster.install(&cluster.signed_license("1TB"));
     for batch in 0..SLAVES / 2_000 {
         let reports: Vec<Value> = (0..2_000)
-            .map(|at| serde_json::json!({"slave": format!("{:08X}", batch * 2_000 + at), "sequence": 1, "rows": [{"bytes": 1}]}))
+            .map(|at| json!({"slave": format!("{:08X}", batch * 2_000 + at), "sequence": 1, "rows": [{"bytes": 1}]}))
             .collect();
-        cluster.write("POST", "/api/v1/usage", &serde_json::json!({"reports": reports}));
+        cluster.write("POST", "/api/v1/usage", &json!({"reports": reports}));
     }
     let mut names = BTreeSet::new();
     for page in 0..10 {
         let path = format!("/services/licenser/slaves?output_mode=json&f=label&count=10001&offset={}", page * 10_001);
-        let answer = ask(&cluster, 0, "GET", &path, "").json();
-        assert_eq!(answer["paging"]["total"], Value::from(SLAVES + 1), "the master lists itself, too");
-        names.extend(answer["entry"].as_array().expect("a page").iter().map(|entry| entry["name"].to_string()));
+        let response = request(&cluster, 0, "GET", &path, "").json();
+        assert_eq!(response["paging"]["total"], Value::from(SLAVES + 1), "the master lists itself, too");
+        names.extend(response["entry"].as_array().expect("a page").iter().map(|entry| entry["name"].to_string()));
     }
     assert_eq!(names.len(), SLAVES + 1, "a slave is on no page, or on two");
 
@@ -176,24 +162,24 @@ fn lists_of_a_hundred_thousand_slaves_page_and_stream_in_bounded_memory() {
     for offset in [0, 49_999, 99_991] {
         let order = "sort_key=label&sort_dir=desc&search=label=0*";
         let path = format!("/services/licenser/slaves?output_mode=json&f=label&count=10&offset={offset}&{order}");
-        let answer = ask(&cluster, 0, "GET", &path, "").json();
-        assert_eq!(answer["paging"]["total"], Value::from(SLAVES), "the master has another label");
-        let page = answer["entry"].as_array().expect("a page");
+        let response = request(&cluster, 0, "GET", &path, "").json();
+        assert_eq!(response["paging"]["total"], Value::from(SLAVES), "the master has another label");
+        let page = response["entry"].as_array().expect("a page");
         sorted.push((page.len(), page.first().map(|entry| entry["name"].clone())));
     }
     let name = |at: usize| Some(Value::from(format!("{at:08X}")));
     assert_eq!(sorted, [(10, name(SLAVES - 1)), (10, name(SLAVES - 50_000)), (9, name(8))]);
 
     for (query, most) in [("sort_key=label&sort_dir=desc&count=-1", SORTED_GROWTH_KB), ("count=-1", GROWTH_KB)] {
-        let before = resident_kb(&cluster);
+        let before = cluster.nodes[0].memory_kb("VmRSS");
         let readers: Vec<TcpStream> = (0..STALLED).map(|_| begin(&cluster, query)).collect();
-        let after = resident_kb(&cluster);
+        let after = cluster.nodes[0].memory_kb("VmRSS");
         eprintln!("{query}: {before} KB, and {after} KB while {STALLED} readers stopped");
         assert!(after.saturating_sub(before) < most, "{query}: {before} KB grew to {after} KB");
         drop(readers);
     }
-    let all = ask(&cluster, 0, "GET", "/services/licenser/slaves?count=-1", "");
-    let entries = all.body.windows(7).filter(|window| window == b"<entry>").count();
+    let all = request(&cluster, 0, "GET", "/services/licenser/slaves?count=-1", "");
+    let entries = memchr::memmem::find_iter(&all.body, b"<entry>").count();
     assert_eq!(entries, SLAVES + 1);
     assert!(all.body.len() as u64 > GROWTH_KB << 10, "a list of {} bytes shows nothing", all.body.len());
 }
@@ -208,12 +194,4 @@ fn begin(cluster: &Cluster, query: &str) -> TcpStream {
     stream.write_all(request.as_bytes()).expect("the node reads");
     stream.read_exact(&mut vec![0; 1 << 20]).expect("the list is longer than this");
     stream
-}
-
-/// A node's resident memory.
-fn resident_kb(cluster: &Cluster) -> u64 {
-    let pid = cluster.nodes[0].pid();
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a running process has a size");
-    line.trim().trim_end_matches(" kB").parse().expect("a size is a number")
 }

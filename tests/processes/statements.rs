@@ -2,26 +2,28 @@
 
 use serde_json::{Value, json};
 
-use super::harness::Cluster;
+use crate::harness::Cluster;
 
 #[test]
 fn statements_and_renewals_survive_a_restart_and_print_in_every_format() {
     let mut cluster = Cluster::licensed(1);
     cluster.install(&cluster.signed(&json!({"label": "Solver", "seats": [{"type": "cad", "count": 10}]})));
-    assert!(cluster.cli(&["pool", "create", "web", "--quota", "1MB", "--slave", "A"]).status.success());
+    cluster.run("pool create web --quota 1MB --slave A").succeeds();
     cluster.report("A", 300);
     cluster.report("B", 100);
     cluster.write("POST", "/api/v1/sessions", &json!({"type": "cad"}));
-    cluster.nodes[0].stop();
-    cluster.nodes[0].start();
-    cluster.wait_ready(0);
+    cluster.restart(0);
     cluster.report("B", 0);
 
-    let run = |arguments: &str| {
-        let output = cluster.cli(&format!("{arguments} --from 2020-01-01").split(' ').collect::<Vec<_>>());
-        assert!(output.status.success(), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("note: Volume is only available from"), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+    let printed = |arguments: &str| {
+        cluster
+            .run(&format!("{arguments} --from 2020-01-01"))
+            .succeeds()
+            .prints_to_stderr("note: Volume is only available from")
+            .stdout()
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
     };
     for (arguments, expected) in [
         ("statement --cost 10", "75.0%"),
@@ -31,10 +33,10 @@ fn statements_and_renewals_survive_a_restart_and_print_in_every_format() {
         ("renewals", "9 of 10 were never used"),
         ("renewals --within 30d -o csv", "\"seat_type\",\"cad\""),
     ] {
-        let output = run(arguments);
+        let output = printed(arguments);
         assert!(output.contains(expected), "{arguments}: {output}");
     }
-    let statement: Value = serde_json::from_str(&run("statement --stack Enterprise -o json")).expect("JSON");
+    let statement: Value = serde_json::from_str(&printed("statement --stack Enterprise -o json")).expect("JSON");
     assert_eq!((&statement["used_bytes"], &statement["seat_types"]), (&json!(400), &json!([])));
-    assert_eq!(cluster.cli(&["statement", "--cost", "1,200"]).status.code(), Some(2));
+    cluster.run("statement --cost 1,200").exits(2);
 }

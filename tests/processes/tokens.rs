@@ -1,34 +1,27 @@
 //! Tokens on real nodes, and the commands that create them.
 
 use std::fs::{self, File};
-use std::process::{Command, Output, Stdio};
 
+use quartermaster_testkit::{Command, wait_for};
 use serde_json::{Value, json};
 
 use crate::harness::{ADMIN, Cluster};
-use crate::node::{binary, wait_for};
-
-/// A command with a home of its own, and with no variable of ours.
-fn command(cluster: &Cluster, program: &str) -> Command {
-    let mut command = Command::new(program);
-    command.env_clear().env("HOME", cluster.path("home")).current_dir(cluster.path("")).stdin(Stdio::null());
-    command
-}
+use crate::node::BINARY;
 
 fn as_admin(cluster: &Cluster, line: &str) -> String {
     format!("{line} --addr {} --user {ADMIN} --password-file password", cluster.nodes[0].url())
 }
 
-fn run(cluster: &Cluster, line: &str) -> Output {
-    command(cluster, binary()).args(line.split(' ')).output().expect("it runs")
-}
-
 /// Runs a command whose output goes to a terminal, and returns that output.
 fn on_terminal(cluster: &Cluster, line: &str) -> String {
-    let line = format!("{} {line}", binary());
-    let output = command(cluster, "script").args(["-qec", &line, "/dev/null"]).output().expect("script runs");
-    assert!(output.status.success(), "{line}: {output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    cluster
+        .in_folder(Command::new("script"))
+        .arg("-qec")
+        .arg(format!("'{BINARY}' {line}"))
+        .arg("/dev/null")
+        .run()
+        .succeeds()
+        .stdout()
 }
 
 /// A field of each API token, according to one node.
@@ -46,11 +39,11 @@ fn login_revokes_the_previous_token_unless_it_was_exported() {
         assert!(!on_terminal(&cluster, &login("")).contains("qm_"));
         assert_eq!(listed(&cluster, 0, "label"), ["login"]);
     }
-    assert!(run(&cluster, &login(" --label piped")).stdout.starts_with(b"qm_"));
+    assert!(cluster.anonymous(&login(" --label piped")).run().stdout().starts_with("qm_"));
     on_terminal(&cluster, &login(" --label file --out token"));
     on_terminal(&cluster, &login(" --label json -o json"));
     assert!(on_terminal(&cluster, &login("")).contains("the previous token stays valid"));
-    assert!(run(&cluster, "logout").status.success());
+    cluster.anonymous("logout").run().succeeds();
     assert_eq!(listed(&cluster, 0, "label"), ["piped", "file", "json"]);
 }
 
@@ -62,41 +55,39 @@ fn a_failed_command_leaves_no_credential() {
     let ticket = "cluster ticket --operator-dir operator";
     for line in ["token create", "login", ticket] {
         for out in ["taken", "nowhere/new"] {
-            assert_eq!(run(&cluster, &as_admin(&cluster, &format!("{line} --out {out}"))).status.code(), Some(2));
+            cluster.run(&format!("{line} --out {out}")).exits(2);
         }
     }
     for line in ["token create", "token create --out new", "login", "login --out new", &format!("{ticket} --out new")] {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let output =
-            command(&cluster, binary()).args(as_admin(&cluster, line).split(' ')).stdout(full).output().unwrap();
-        assert!(!output.status.success() && !cluster.path("new").exists(), "{line}: {output:?}");
+        let output = cluster.command(line).stdout(full).run();
+        assert!(!output.is_success() && !cluster.path("new").exists(), "{line}: {output:?}");
     }
     let foreign = format!("cluster ticket --out new --operator-dir {}", other.path("operator").display());
-    assert_eq!(run(&cluster, &as_admin(&cluster, &foreign)).status.code(), Some(2));
+    cluster.run(&foreign).exits(2);
     assert_eq!((listed(&cluster, 0, "label").len(), fs::read(cluster.path("taken")).unwrap()), (1, b"old".to_vec()));
-    assert!(run(&cluster, "user whoami").status.success(), "the stored login is still the first one");
+    // The stored login is still the first one.
+    cluster.anonymous("user whoami").run().succeeds();
     let records = |kind| cluster.get(0, &format!("/api/v1/journal?kind={kind}"))["records"].as_array().unwrap().len();
     assert_eq!(["create_ticket", "revoke_ticket"].map(records), [2, 2]);
 }
 
 #[test]
-fn every_node_shows_the_same_last_use_also_after_a_restart() {
+fn every_node_shows_the_same_last_use_even_after_a_restart() {
     let mut cluster = Cluster::start(3);
-    let made = run(&cluster, &as_admin(&cluster, "token create --restricted --out first"));
-    assert!(made.status.success(), "{made:?}");
-    let with_first = |line| run(&cluster, &format!("{line} --addr {} --token-file first", cluster.nodes[1].url()));
+    cluster.run("token create --restricted --out first").succeeds();
+    let with_first =
+        |line| cluster.anonymous(&format!("{line} --addr {} --token-file first", cluster.nodes[1].url())).run();
     assert_eq!(listed(&cluster, 0, "last_used"), [Value::Null]);
-    assert_eq!(with_first("token create").status.code(), Some(4));
+    with_first("token create").exits(4);
     let first = wait_for("the use is recorded", || {
         listed(&cluster, 0, "last_used").pop().filter(Value::is_string).ok_or_else(String::new)
     });
     let second = cluster.write("POST", "/api/v1/tokens", &json!({}));
     let follower = cluster.follower();
-    let reply = cluster.nodes[follower].ask("GET", "/api/v1/whoami", second["token"].as_str().unwrap(), b"");
+    let reply = cluster.nodes[follower].request("GET", "/api/v1/whoami", second["token"].as_str().unwrap(), b"");
     assert_eq!(reply.unwrap().status, 200);
-    cluster.nodes[follower].stop();
-    cluster.nodes[follower].start();
-    cluster.wait_ready(follower);
+    cluster.restart(follower);
     let [one, two, three] = [0, 1, 2].map(|node| listed(&cluster, node, "last_used"));
     assert!(one[0] == first && one[1].is_string() && one == two && two == three, "{one:?} {two:?} {three:?}");
     cluster.wait_until_equal();
@@ -106,19 +97,18 @@ fn every_node_shows_the_same_last_use_also_after_a_restart() {
 fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
     let mut cluster = Cluster::start(1);
     on_terminal(&cluster, &as_admin(&cluster, "login --ttl 31d"));
-    assert!(run(&cluster, "user whoami").status.success());
+    cluster.anonymous("user whoami").run().succeeds();
     let series = format!("quartermaster_token_expiry_timestamp_seconds{{token=\"{}\"}}", listed(&cluster, 0, "id")[0]);
     for (days, is_announced, is_valid) in [(0, false, true), (2, true, true), (32, false, false)] {
         cluster.nodes[0].stop();
         cluster.nodes[0].days_ahead = days;
-        cluster.nodes[0].start();
-        cluster.wait_ready(0);
+        cluster.restart(0);
         wait_for("the metric and the token agree with the date", || {
-            let token = String::from_utf8(cluster.cli(&["token", "create", "--ttl", "1h"]).stdout).unwrap();
-            let metrics = cluster.nodes[0].ask("GET", "/metrics", token.trim(), b"")?;
-            let (metrics, whoami) = (String::from_utf8_lossy(&metrics.body), run(&cluster, "user whoami"));
-            let has_expired = String::from_utf8_lossy(&whoami.stderr).contains("the token expired at");
-            let found = (metrics.contains(&series), whoami.status.success(), has_expired);
+            let token = cluster.run("token create --ttl 1h").stdout();
+            let metrics = cluster.nodes[0].request("GET", "/metrics", token.trim(), b"")?;
+            let (metrics, whoami) = (metrics.text(), cluster.anonymous("user whoami").run());
+            let has_expired = whoami.stderr().contains("the token expired at");
+            let found = (metrics.contains(&series), whoami.is_success(), has_expired);
             if found == (is_announced, is_valid, !is_valid) { Ok(()) } else { Err(format!("{found:?} {whoami:?}")) }
         });
     }
@@ -137,7 +127,5 @@ fn an_expired_stored_login_is_reported_as_expired() {
         format!("current = 'a'\n[contexts.a]\n{context}"),
     )
     .unwrap();
-    let output = run(&cluster, "pool list");
-    assert_eq!(output.status.code(), Some(4));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("the login for context a expired at 2020"), "{output:?}");
+    cluster.anonymous("pool list").run().exits(4).prints_to_stderr("the login for context a expired at 2020");
 }

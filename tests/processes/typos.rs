@@ -1,21 +1,22 @@
 //! Input that cannot work is rejected, or accepted with a warning if an earlier release accepted it.
 
 use std::fs;
-use std::process::Output;
+
+use quartermaster_testkit::wait_for;
 
 use crate::harness::Cluster;
-use crate::inputs::limited;
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
 
 /// Runs a command that must succeed, and returns its warnings.
 #[track_caller]
 fn warnings(cluster: &Cluster, line: &str) -> Vec<String> {
-    let output = limited(cluster, line);
-    assert!(output.status.success(), "{line}: {output:?}");
-    stderr(&output).lines().filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned).collect()
+    cluster
+        .run(line)
+        .succeeds()
+        .stderr()
+        .lines()
+        .filter_map(|line| line.strip_prefix("warning: "))
+        .map(str::to_owned)
+        .collect()
 }
 
 #[track_caller]
@@ -23,14 +24,6 @@ fn assert_warns(cluster: &Cluster, line: &str, expected: &[&str]) {
     let warnings = warnings(cluster, line);
     let matches = warnings.iter().zip(expected).all(|(warning, expected)| warning.contains(expected));
     assert!(matches && warnings.len() == expected.len(), "{line}: {warnings:?}");
-}
-
-/// Runs a command that must fail, and returns its error.
-#[track_caller]
-fn error(cluster: &Cluster, line: &str) -> String {
-    let output = limited(cluster, line);
-    assert!(!output.status.success(), "{line}: {output:?}");
-    stderr(&output)
 }
 
 const SIGN: &str = "license sign --key vendor.pem --claims file.toml";
@@ -78,7 +71,7 @@ fn unknown_names_get_a_warning() {
     ] {
         assert_warns(&cluster, line, expected);
     }
-    assert!(error(&cluster, "user-group edit lab --add nobdy").contains("nobdy"));
+    cluster.run("user-group edit lab --add nobdy").fails().prints_to_stderr("nobdy");
 }
 
 #[test]
@@ -128,8 +121,11 @@ fn durations_without_a_unit_get_a_warning() {
 #[test]
 fn a_two_digit_year_is_rejected() {
     let cluster = cluster();
-    let error = error(&cluster, "seat run cad --issuer vendor.pub --released 25-03-01 -- true");
-    assert!(error.contains("25-03-01") && error.contains("2027-03-01"), "{error}");
+    cluster
+        .run("seat run cad --issuer vendor.pub --released 25-03-01 -- true")
+        .fails()
+        .prints_to_stderr("25-03-01")
+        .prints_to_stderr("2027-03-01");
 }
 
 #[test]
@@ -142,8 +138,8 @@ fn every_toml_reader_names_a_no_break_space_and_an_empty_file() {
     ] {
         fs::write(cluster.path("file.toml"), content).unwrap();
         for line in TOML_READERS {
-            let said = stderr(&limited(&cluster, line));
-            assert!(expected.iter().all(|part| said.contains(part)), "{line} with {content:?}: {said}");
+            let printed = cluster.run(line).stderr();
+            assert!(expected.iter().all(|part| printed.contains(part)), "{line} with {content:?}: {printed}");
         }
     }
     assert_warns(&cluster, "config apply --check file.toml", &["is empty"]);
@@ -154,7 +150,7 @@ fn a_rejected_password_key_is_not_echoed() {
     let cluster = Cluster::start(1);
     fs::write(cluster.path("file.toml"), "[[source]]\nname = 'a'\npassword = 'tangerine'\n").unwrap();
     for line in ["agent --config file.toml", "source check --config file.toml"] {
-        let error = error(&cluster, line);
+        let error = cluster.run(line).fails().stderr();
         assert!(error.contains("`password`") && !error.contains("tangerine"), "{line}: {error}");
     }
 }
@@ -163,11 +159,11 @@ fn a_rejected_password_key_is_not_echoed() {
 fn a_backup_schedule_without_a_folder_is_reported() {
     let mut cluster = Cluster::start(2);
     let is_reported = |cluster: &Cluster| {
-        let status = limited(cluster, "status");
-        String::from_utf8_lossy(&status.stdout).contains("no node has a backup_folder")
+        let status = cluster.run("status");
+        status.stdout().contains("no node has a backup_folder")
     };
     assert!(!is_reported(&cluster));
-    crate::node::wait_for("the peer has reported its settings", || {
+    wait_for("the peer has reported its settings", || {
         let warnings = warnings(&cluster, "settings set --backup-every 1h");
         if warnings.concat().contains("no node has a backup_folder") { Ok(()) } else { Err(format!("{warnings:?}")) }
     });
@@ -177,9 +173,8 @@ fn a_backup_schedule_without_a_folder_is_reported() {
     fs::create_dir(cluster.path("backups")).unwrap();
     cluster.nodes[1].kill();
     cluster.nodes[1].backup_folder = Some(cluster.path("backups"));
-    cluster.nodes[1].start();
-    cluster.wait_ready(1);
-    crate::node::wait_for("the other node makes a backup", || {
+    cluster.restart(1);
+    wait_for("the other node makes a backup", || {
         let backups = cluster.view(0)["backups"].clone();
         if backups["last_scheduled"].is_object() { Ok(()) } else { Err(backups.to_string()) }
     });

@@ -79,10 +79,6 @@ fn add_text(page: &mut Roff, text: &str) {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
-    use crate::Cli;
-
     use super::*;
 
     #[test]
@@ -102,7 +98,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let out = dir.path().join("new/man");
         let command = ["quartermaster", "man", "--out-dir", &out.to_string_lossy()];
-        Cli::try_parse_from(command).expect("good arguments").run(crate::Manual::default()).expect("pages");
+        crate::tests::parse(command).expect("good arguments").run(crate::Manual::default()).expect("pages");
         for (page, text) in [("quartermaster", ".SH \"EXIT CODES\""), ("quartermaster-cluster-init", r"\fB\-\-zone\fR")]
         {
             let page = fs::read_to_string(out.join(format!("{page}.1"))).expect("a page");

@@ -3,18 +3,17 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::Parser as _;
+use clap::FromArgMatches as _;
 use quartermaster_client::{ApiError, Attempt, ClientError};
 
 use super::*;
 
-fn run(args: &[&str]) -> Result<(), Failure> {
-    let args = std::iter::once("quartermaster").chain(args.iter().copied()).map(OsString::from);
-    Cli::try_parse_from(args).expect("good arguments").run(crate::Manual::default())
-}
-
-fn exit_of(result: Result<(), Failure>) -> u8 {
-    result.map_or_else(|failure| failure.exit as u8, |()| 0)
+/// Parses a command line, ignoring the `QUARTERMASTER_*` variables of whoever runs the tests.
+pub(crate) fn parse(args: impl IntoIterator<Item: Into<OsString> + Clone>) -> Result<Cli, clap::Error> {
+    fn without_variables(command: clap::Command) -> clap::Command {
+        command.mut_args(|argument| argument.env(None)).mut_subcommands(without_variables)
+    }
+    Cli::from_arg_matches(&without_variables(Cli::command()).try_get_matches_from(args)?)
 }
 
 #[test]
@@ -65,7 +64,7 @@ fn every_command_has_an_example_and_every_example_parses() {
             }
             let Some(start) = example.find("quartermaster ") else { continue };
             let words = commands_of(&example[start..]).concat();
-            if let Err(error) = Cli::try_parse_from(["quartermaster".to_owned()].into_iter().chain(words)) {
+            if let Err(error) = parse(["quartermaster".to_owned()].into_iter().chain(words)) {
                 problems.push(format!("{example}: {error}"));
             }
         }
@@ -146,7 +145,7 @@ fn the_documented_commands_are_accepted() {
         "version",
     ] {
         let args = std::iter::once("quartermaster").chain(line.split(' '));
-        assert!(Cli::try_parse_from(args).is_ok(), "{line}");
+        assert!(parse(args).is_ok(), "{line}");
     }
 }
 
@@ -168,7 +167,7 @@ fn the_parser_rejects_invalid_arguments() {
         "user create u --password secret",
     ] {
         let args = std::iter::once("quartermaster").chain(line.split(' ').filter(|word| !word.is_empty()));
-        let error = Cli::try_parse_from(args).map(|_| ()).expect_err(line);
+        let error = parse(args).map(|_| ()).expect_err(line);
         assert_eq!(error.exit_code(), 2, "{line}");
     }
 }
@@ -227,102 +226,6 @@ fn a_failure_lists_the_attempts_and_a_hint() {
     assert!(lines[2].starts_with("  hint: set --addr or QUARTERMASTER_ADDR"));
 }
 
-#[test]
-fn an_unreachable_node_exits_with_3_and_a_missing_password_with_2() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let addr = format!("http://{}", listener.local_addr().expect("an address"));
-    drop(listener);
-    assert_eq!(exit_of(run(&["pool", "list", "--addr", &addr])), 3);
-    assert_eq!(exit_of(run(&["pool", "list", "--addr", &addr, "--user", "u", "--password-file", "/nonexistent"])), 2);
-    assert_eq!(exit_of(run(&["pool", "list", "--addr", "ftp://a"])), 2);
-}
-
-#[test]
-fn keygen_sign_and_inspect_work_offline() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let file = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
-    let write = |name: &str, text: &str| std::fs::write(Path::new(&file(name)), text).expect("written");
-    assert_eq!(exit_of(run(&["license", "keygen", "--out", &file("k")])), 0);
-    assert_eq!(exit_of(run(&["license", "keygen", "--out", &file("k")])), 2, "a key is never overwritten");
-    assert_eq!(exit_of(run(&["license", "keygen", "--algorithm", "rsa", "--out", &file("r")])), 0);
-    write("claims", "label = 'Acme'\nquota = '10TB'\n");
-    let sign = |format: &str, key: &str| {
-        exit_of(run(&[
-            "license",
-            "sign",
-            "--format",
-            format,
-            "--key",
-            &file(key),
-            "--claims",
-            &file("claims"),
-            "--out",
-            &file("l"),
-        ]))
-    };
-    assert_eq!(sign("native", "k"), 0);
-    assert_eq!(sign("native", "r"), 2, "RSA does not sign the native format");
-    assert_eq!(sign("elastic", "r"), 2, "not built yet");
-    assert_eq!(exit_of(run(&["license", "inspect", &file("l"), "--key", &file("k.pub")])), 0);
-    let text = std::fs::read_to_string(file("l")).expect("the license");
-    let changed: String = text.replacen("Signature: ", "Signature: AAAA", 1);
-    write(
-        "bad",
-        &changed.replace("Signature: AAAA", "Signature: ").replacen("eyJ", "eyK", 1).replacen("ewog", "ewoh", 1),
-    );
-    assert_eq!(exit_of(run(&["license", "inspect", &file("bad"), "--key", &file("k.pub")])), 6);
-    write("misspelled", "qouta = 5\nquota = 1\n");
-    assert_eq!(exit_of(run(&["license", "sign", "--key", &file("k"), "--claims", &file("misspelled")])), 2);
-}
-
-#[test]
-fn cluster_init_creates_a_data_and_an_operator_directory() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
-    std::fs::write(path("password"), "correct horse\n").expect("written");
-    let (data, operator, password) = (path("n1"), path("operator"), path("password"));
-    let init = ["cluster", "init", "--data-dir", &data, "--operator-dir", &operator, "--name", "eu-1", "--zone"];
-    let rest = ["--admin-password-file", &password];
-    assert_eq!(exit_of(run(&[&init[..], &["Mars/Base"], &rest[..]].concat())), 2);
-    assert_eq!(exit_of(run(&[&init[..], &["Europe/Berlin"], &rest[..]].concat())), 0);
-    assert_eq!(exit_of(run(&[&init[..], &["Europe/Berlin"], &rest[..]].concat())), 2, "never twice");
-
-    let file = quartermaster_server::config::NodeFile::read(Path::new(&data)).expect("a data directory");
-    assert_eq!((file.node, file.name.as_str()), (1, "n1"));
-    let first = std::fs::read(Path::new(&data).join("init.bin")).expect("the first command");
-    let init: quartermaster_core::domain::cluster::InitCluster =
-        quartermaster_core::codec::decode(1, &first).expect("a command");
-    assert_eq!((init.cluster_id.as_ref(), init.zone.as_ref()), (file.cluster.as_str(), "Europe/Berlin"));
-    assert!(init.password.starts_with("$argon2id$") && !String::from_utf8_lossy(&first).contains("horse"));
-    assert!(!Path::new(&data).join("identity/ca-key.pem").exists() && Path::new(&operator).join("ca-key.pem").exists());
-    assert_eq!(exit_of(run(&["cluster", "cert", "--operator-dir", &operator, "--data-dir", &data])), 0);
-    assert_eq!(exit_of(run(&["journal", "verify", "--data-dir", &data])), 0);
-    assert_eq!(exit_of(run(&["serve", "--data-dir", &operator])), 2, "serve makes no data directory");
-}
-
-#[test]
-fn every_certificate_is_valid_for_localhost() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
-    std::fs::write(path("password"), "correct horse\n").expect("written");
-    let (data, operator, second, password) = (path("n1"), path("operator"), path("n2"), path("password"));
-    let hosts = |identity: &Path| {
-        let identity = quartermaster_replica::identity::NodeIdentity::load(identity).expect("certificates");
-        quartermaster_replica::identity::hosts(&identity.api.certificate).expect("hosts")
-    };
-    let init = ["cluster", "init", "--name", "eu-1", "--api", "https://n1.example:8089", "--data-dir", &data];
-    let rest = ["--operator-dir", &operator, "--admin-password-file", &password];
-    assert_eq!(exit_of(run(&[&init[..], &rest].concat())), 0);
-    let cert = ["cluster", "cert", "--operator-dir", &operator, "--node", "2", "--host", "n2.example"];
-    assert_eq!(exit_of(run(&[&cert[..], &["--out-dir", &second]].concat())), 0);
-    for (name, identity) in [("n1.example", Path::new(&data).join("identity")), ("n2.example", second.into())] {
-        let mut found = hosts(&identity);
-        found.retain(|host| !host.ends_with(".quartermaster"));
-        found.sort();
-        assert_eq!(found, ["127.0.0.1", "::1", "localhost", name]);
-    }
-}
-
 /// The commands in a page's code blocks, split into arguments. A comment, a pipe or a redirection ends a command.
 fn commands_of(page: &str) -> Vec<Vec<String>> {
     let joined = page.replace("\\\n", " ");
@@ -357,7 +260,7 @@ fn every_command_in_the_docs_is_accepted() {
         for words in commands_of(&std::fs::read_to_string(&path).expect("a page").replace(" SEQ\n", " 1\n")) {
             seen += 1;
             let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().cloned());
-            if let Err(error) = Cli::try_parse_from(args) {
+            if let Err(error) = parse(args) {
                 assert!(!error.use_stderr(), "{}: quartermaster {}: {error}", path.display(), words.join(" "));
             }
         }
@@ -375,7 +278,7 @@ fn a_hint_works_for_a_name_that_begins_with_a_dash() {
             with_name("slave move", name, "--to other"),
             format!("usage history --top {}", option("--pool", name)),
         ] {
-            let parsed = Cli::try_parse_from(["quartermaster"].into_iter().chain(hint.split(' ')));
+            let parsed = parse(["quartermaster"].into_iter().chain(hint.split(' ')));
             assert!(format!("{:?}", parsed.expect(&hint).command).contains(&format!("{name:?}")), "{hint}");
         }
     }

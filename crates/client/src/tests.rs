@@ -1,77 +1,37 @@
 //! Tests of the client with nodes that are down, hang or refuse requests.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use quartermaster_testkit::http::read_request;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
+use quartermaster_testkit::{MockServer, Reaction, Response, free_address};
 
 use super::*;
 
-/// How the test node handles a request.
-#[derive(Clone, Copy)]
-enum Action {
-    /// Responds with this status (and headers) and body.
-    Respond(&'static str, &'static str),
-    /// Reads the request and closes the connection without a response.
-    Drop,
-    /// Reads the request and never responds.
-    Hang,
+fn success() -> Reaction {
+    Reaction::respond(200, r#"{"done":17}"#)
 }
 
-const OK: Action = Action::Respond("200 OK", r#"{"done":17}"#);
-const NO_LEADER: Action =
-    Action::Respond("503 Service Unavailable", r#"{"error":{"code":"no_leader","message":"no leader"}}"#);
-const UNKNOWN: Action = Action::Respond("504 Gateway Timeout\r\nquartermaster-write: unknown", "{}");
-const LATER: Action = Action::Respond("503 Service Unavailable\r\nretry-after: 60", "");
-const REFUSED: Action = Action::Respond(
-    "409 Conflict",
-    r#"{"error":{"code":"pool_exists","message":"there is such a pool","numbers":{},"hint":"edit it","done":"no"}}"#,
-);
-
-/// A test node that follows a script, repeats its last action, and records the requests.
-struct Node {
-    url: String,
-    seen: Arc<Mutex<Vec<String>>>,
+fn no_leader() -> Reaction {
+    Reaction::respond(503, r#"{"error":{"code":"no_leader","message":"no leader"}}"#)
 }
 
-impl Node {
-    async fn start(script: &'static [Action]) -> Node {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let url = format!("http://{}", listener.local_addr().expect("an address"));
-        let seen = Arc::new(Mutex::new(Vec::new()));
-        let heard = seen.clone();
-        tokio::spawn(async move {
-            let mut hung = Vec::new();
-            let mut actions =
-                script.iter().copied().cycle().take(script.len()).chain(script.last().copied().into_iter().cycle());
-            while let Ok((mut socket, _)) = listener.accept().await {
-                let request = read_request(&mut socket).await;
-                heard.lock().expect("no panic").push(request);
-                match actions.next().expect("an endless script") {
-                    Action::Respond(head, body) => {
-                        let length = body.len();
-                        let text =
-                            format!("HTTP/1.1 {head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
-                        socket.write_all(text.as_bytes()).await.expect("written");
-                    }
-                    Action::Drop => drop(socket),
-                    Action::Hang => hung.push(socket),
-                }
-            }
-        });
-        Node { url, seen }
-    }
-
-    fn seen(&self) -> Vec<String> {
-        self.seen.lock().expect("no panic").clone()
-    }
+fn unknown_outcome() -> Reaction {
+    Reaction::Respond(Response::new(504, "{}").with_header("quartermaster-write", "unknown"))
 }
 
-/// An address without a listener: a port that was free a moment ago.
-async fn closed_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    format!("http://{}", listener.local_addr().expect("an address"))
+fn retry_later() -> Reaction {
+    Reaction::Respond(Response::new(503, "").with_header("retry-after", "60"))
+}
+
+fn refusal() -> Reaction {
+    Reaction::respond(
+        409,
+        r#"{"error":{"code":"pool_exists","message":"there is such a pool","numbers":{},"hint":"edit it","done":"no"}}"#,
+    )
+}
+
+/// Returns a URL at which nothing listens.
+fn closed_address() -> String {
+    format!("http://{}", free_address())
 }
 
 fn client(nodes: &[&str], timeout_ms: u64) -> Client {
@@ -82,17 +42,12 @@ fn client(nodes: &[&str], timeout_ms: u64) -> Client {
     Client::new(config).expect("a client")
 }
 
-fn header(request: &str, name: &str) -> Option<String> {
-    let prefix = format!("{name}: ");
-    request.lines().find_map(|line| line.strip_prefix(prefix.as_str())).map(str::to_owned)
-}
-
 #[tokio::test]
 async fn fails_over_from_a_dead_node_and_remembers_the_next() {
-    let (dead, alive) = (closed_address().await, Node::start(&[OK]).await);
-    let client = client(&[&dead, &alive.url], 5_000);
+    let (dead, alive) = (closed_address(), MockServer::scripted([success()]));
+    let client = client(&[&dead, &alive.url], 60_000);
     for _ in 0..2 {
-        let reply = client.send(Request::get(["pools"])).await.expect("an answer");
+        let reply = client.send(Request::get(["pools"])).await.expect("a response");
         assert_eq!((reply.node.as_str(), reply.json().expect("json")["done"].as_u64()), (alive.url.as_str(), Some(17)));
     }
     assert_eq!(client.node_order().next(), Some(1));
@@ -100,91 +55,92 @@ async fn fails_over_from_a_dead_node_and_remembers_the_next() {
 
 #[tokio::test]
 async fn a_write_with_a_lost_response_is_retried_with_the_same_key() {
-    let (first, second) = (Node::start(&[Action::Drop]).await, Node::start(&[NO_LEADER, UNKNOWN, OK]).await);
-    let client = client(&[&first.url, &second.url], 5_000);
+    let (first, second) =
+        (MockServer::scripted([Reaction::Close]), MockServer::scripted([no_leader(), unknown_outcome(), success()]));
+    let client = client(&[&first.url, &second.url], 60_000);
     let request = Request::post(["pools"]).json(&serde_json::json!({"name": "a"}));
     client.send(request).await.expect("done in the end");
-    let sent = [first.seen(), second.seen()].concat();
+    let sent = [first.requests(), second.requests()].concat();
     assert!(sent.len() >= 4);
-    let keys: Vec<_> = sent.iter().map(|request| header(request, "idempotency-key")).collect();
+    let keys: Vec<_> = sent.iter().map(|request| request.header("idempotency-key")).collect();
     assert!(keys[0].is_some() && keys.iter().all(|key| *key == keys[0]), "{keys:?}");
-    assert!(sent.iter().all(|request| request.ends_with(r#"{"name":"a"}"#)));
+    assert!(sent.iter().all(|request| request.body == r#"{"name":"a"}"#));
 }
 
 #[tokio::test]
 async fn fails_over_from_a_hanging_node() {
-    let (hanging, alive) = (Node::start(&[Action::Hang]).await, Node::start(&[OK]).await);
+    let (hanging, alive) = (MockServer::scripted([Reaction::Hang]), MockServer::scripted([success()]));
     let client = client(&[&hanging.url, &alive.url], 2_000);
-    client.send(Request::get(["pools"])).await.expect("an answer");
-    assert_eq!(hanging.seen().len(), 1);
+    client.send(Request::get(["pools"])).await.expect("a response");
+    assert_eq!(hanging.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn a_short_timeout_is_shared_between_the_nodes() {
-    let (hanging, alive) = (Node::start(&[Action::Hang]).await, Node::start(&[OK]).await);
+    let (hanging, alive) = (MockServer::scripted([Reaction::Hang]), MockServer::scripted([success()]));
     let config =
         ClientConfig { timeout: Some(super::ATTEMPT_TIMEOUT), ..ClientConfig::new([&hanging.url, &alive.url]) };
-    let reply = Client::new(config).expect("a client").send(Request::get(["pools"])).await.expect("an answer");
+    let reply = Client::new(config).expect("a client").send(Request::get(["pools"])).await.expect("a response");
     assert_eq!(reply.node, alive.url);
 }
 
 #[tokio::test]
 async fn no_attempt_starts_just_before_the_deadline() {
-    let (first, second) = (Node::start(&[NO_LEADER]).await, Node::start(&[OK]).await);
+    let (first, second) = (MockServer::scripted([no_leader()]), MockServer::scripted([success()]));
     let error = client(&[&first.url, &second.url], 50).send(Request::get(["pools"])).await.expect_err("no time");
     assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
-    assert!(second.seen().is_empty());
+    assert!(second.requests().is_empty());
 }
 
 #[tokio::test]
 async fn the_error_says_whether_a_write_may_have_been_done() {
-    let dead = closed_address().await;
+    let dead = closed_address();
     let error = client(&[&dead], 400).send(Request::delete(["pools", "a"])).await.expect_err("nobody");
     let ClientError::NoNode { tried } = error else { panic!("{error:?}") };
     assert_eq!((tried[0].node.as_str(), tried[0].why.as_str()), (dead.as_str(), "connection refused"));
 
-    let refusing = Node::start(&[NO_LEADER]).await;
-    let error = client(&[&refusing.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no leader");
+    let refusing = MockServer::scripted([no_leader()]);
+    let error = client(&[&refusing.url], 2_000).send(Request::delete(["pools", "a"])).await.expect_err("no leader");
     assert!(matches!(error, ClientError::NotServed { ref tried, .. } if tried[0].why == "no leader"), "{error:?}");
 
-    let dropping = Node::start(&[Action::Drop]).await;
-    let error = client(&[&dropping.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
+    let dropping = MockServer::scripted([Reaction::Close]);
+    let error = client(&[&dropping.url], 2_000).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
     assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 36), "{error:?}");
-    let error = client(&[&dropping.url], 400).send(Request::get(["pools"])).await.expect_err("no answer");
+    let error = client(&[&dropping.url], 2_000).send(Request::get(["pools"])).await.expect_err("no answer");
     assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
 }
 
 #[tokio::test]
 async fn a_refusal_is_not_retried() {
-    let node = Node::start(&[REFUSED, OK]).await;
+    let node = MockServer::scripted([refusal(), success()]);
     let error = client(&[&node.url], 2_000).send(Request::post(["pools"])).await.expect_err("refused");
     let ClientError::Refused { status, error, .. } = error else { panic!("{error:?}") };
     assert_eq!((status, error.code.as_str(), error.hint.as_deref()), (409, "pool_exists", Some("edit it")));
-    assert_eq!(node.seen().len(), 1);
+    assert_eq!(node.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn retry_after_is_honored() {
-    let node = Node::start(&[LATER, OK]).await;
+    let node = MockServer::scripted([retry_later(), success()]);
     let error = client(&[&node.url], 2_000).send(Request::get(["pools"])).await.expect_err("not within the time");
     assert!(
         matches!(error, ClientError::NotServed { retry_after: Some(wait), .. } if wait.as_secs() == 60),
         "{error:?}"
     );
-    assert_eq!(node.seen().len(), 1);
+    assert_eq!(node.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn names_are_encoded_and_credentials_go_into_a_header_only() {
-    let node = Node::start(&[OK]).await;
+    let node = MockServer::scripted([success()]);
     let mut config = ClientConfig::new([node.url.as_str()]);
     config.credential = Credential::Basic { user: "ops".to_owned(), password: Secret::new("secret\n") };
     assert!(!format!("{config:?}").contains("secret"));
     let client = Client::new(config).expect("a client");
-    client.send(Request::get(["pools", "a b?ü"]).query("to", "1+1&x")).await.expect("an answer");
-    let seen = node.seen().remove(0);
-    assert!(seen.starts_with("GET /api/v1/pools/a%20b%3F%C3%BC?to=1%2B1%26x HTTP/1.1\r\n"), "{seen}");
-    assert_eq!(header(&seen, "authorization").as_deref(), Some("Basic b3BzOnNlY3JldA=="));
+    client.send(Request::get(["pools", "a b?ü"]).query("to", "1+1&x")).await.expect("a response");
+    let request = node.requests().remove(0);
+    assert_eq!(request.line(), "GET /api/v1/pools/a%20b%3F%C3%BC?to=1%2B1%26x");
+    assert_eq!(request.header("authorization"), Some("Basic b3BzOnNlY3JldA=="));
 }
 
 #[test]
@@ -202,13 +158,13 @@ fn invalid_addresses_are_rejected() {
 
 #[tokio::test]
 async fn a_dry_run_uses_a_path_that_older_nodes_reject() {
-    let node = Node::start(&[OK]).await;
-    let client = client(&[&node.url], 5_000).with_dry_run();
-    client.send(Request::delete(["pools", "a"])).await.expect("an answer");
-    client.send(Request::get(["pools", "a"])).await.expect("an answer");
-    let seen = node.seen();
-    assert!(seen[0].starts_with("DELETE /api/v1/dry-run/pools/a HTTP"), "{seen:?}");
-    assert!(seen[1].starts_with("GET /api/v1/pools/a HTTP"), "{seen:?}");
+    let node = MockServer::scripted([success()]);
+    let client = client(&[&node.url], 60_000).with_dry_run();
+    client.send(Request::delete(["pools", "a"])).await.expect("a response");
+    client.send(Request::get(["pools", "a"])).await.expect("a response");
+    let requests = node.requests();
+    assert_eq!(requests[0].line(), "DELETE /api/v1/dry-run/pools/a");
+    assert_eq!(requests[1].line(), "GET /api/v1/pools/a");
 }
 
 /// A CA certificate, only to be parsed.
@@ -244,59 +200,68 @@ const COUNTED: &str = r#"{"results":[],"next_report_in_ms":1000}"#;
 
 #[tokio::test]
 async fn reports_skip_nodes_of_a_superseded_cluster() {
-    const OLD: Action = Action::Respond("200 OK\r\nquartermaster-cluster: A\r\nquartermaster-record: 7", COUNTED);
-    const NEW: Action = Action::Respond(
-        "200 OK\r\nquartermaster-cluster: C\r\nquartermaster-restored-from: B A\r\nquartermaster-record: 5\r\n\
-         quartermaster-backup: 3",
-        COUNTED,
+    let from_old = Reaction::Respond(
+        Response::new(200, COUNTED).with_header("quartermaster-cluster", "A").with_header("quartermaster-record", "7"),
     );
-    let (old, new) = (Node::start(&[OLD]).await, Node::start(&[NEW]).await);
+    let from_new = Reaction::Respond(
+        Response::new(200, COUNTED)
+            .with_header("quartermaster-cluster", "C")
+            .with_header("quartermaster-restored-from", "B A")
+            .with_header("quartermaster-record", "5")
+            .with_header("quartermaster-backup", "3"),
+    );
+    let (old, new) = (MockServer::scripted([from_old]), MockServer::scripted([from_new]));
     let left = Arc::new(LeftClusters::new(vec!["B".to_owned(), "A".to_owned()]));
-    let both = client(&[&old.url, &new.url], 5_000);
+    let both = client(&[&old.url, &new.url], 60_000);
     let delivery = both.deliver_reports(&[], &left).await.expect("the new cluster answers");
     let restored_from = vec!["B".to_owned(), "A".to_owned()];
     let expected = AnsweringCluster { id: "C".to_owned(), restored_from, record: 5, backup: Some(3) };
     assert_eq!(delivery.cluster, Some(expected));
     assert!(delivery.repeated, "the old cluster may have counted the reports, and may be restored, too");
-    assert_eq!((old.seen().len(), new.seen().len()), (1, 1));
+    assert_eq!((old.requests().len(), new.requests().len()), (1, 1));
 
-    let error = client(&[&old.url], 400).deliver_reports(&[], &left).await.expect_err("only the old cluster");
+    let error = client(&[&old.url], 2_000).deliver_reports(&[], &left).await.expect_err("only the old cluster");
     assert!(error.may_have_been_done(), "{error:?}");
     let why = &error.tried()[0].why;
     assert!(why.contains("stop this node") && why.contains("delete the file `cluster`"), "{why}");
-    let delivery = client(&[&old.url], 400).deliver_reports(&[], &Arc::default()).await.expect("nothing was left");
+    let delivery = client(&[&old.url], 2_000).deliver_reports(&[], &Arc::default()).await.expect("nothing was left");
     assert_eq!(delivery.cluster.map(|cluster| cluster.id).as_deref(), Some("A"));
 }
 
 #[tokio::test]
 async fn journal_requests_include_the_cluster_id() {
-    const PAGE: Action = Action::Respond("200 OK", r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
-    const OTHER: Action =
-        Action::Respond("409 Conflict", r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
-    let node = Node::start(&[PAGE, OTHER]).await;
+    let page = Reaction::respond(200, r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
+    let other = Reaction::respond(409, r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
+    let node = MockServer::scripted([page, other]);
     let mut journal = client(&[&node.url], 2_000).journal(0, 10);
     assert_eq!(journal.next().await.expect("a record").len(), 1);
     let error = journal.next().await.expect_err("the cluster was restored");
     assert!(matches!(&error, ClientError::Refused { error, .. } if error.code == "another_cluster"), "{error:?}");
-    let seen = node.seen();
+    let requests = node.requests();
     assert!(
-        !seen[0].contains("cluster=") && seen[1].contains("after=1&") && seen[1].contains("&cluster=A"),
-        "{seen:?}"
+        !requests[0].target.contains("cluster=")
+            && requests[1].target.contains("after=1&")
+            && requests[1].target.contains("&cluster=A"),
+        "{requests:?}"
     );
 }
 
 #[tokio::test]
 async fn as_of_queries_skip_nodes_that_ignore_at() {
-    const THEN: Action = Action::Respond("200 OK\r\nquartermaster-at-record: 7\r\nquartermaster-at-time: then", "{}");
-    let (old, new) = (Node::start(&[Action::Respond("404 Not Found", ""), OK]).await, Node::start(&[THEN]).await);
+    let as_of = Reaction::Respond(
+        Response::new(200, "{}")
+            .with_header("quartermaster-at-record", "7")
+            .with_header("quartermaster-at-time", "then"),
+    );
+    let (old, new) = (MockServer::scripted([Reaction::respond(404, ""), success()]), MockServer::scripted([as_of]));
     for _ in 0..2 {
         let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
         assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
     }
     let both = client(&[&old.url, &new.url], 60_000).at(7);
     assert!(matches!(both.send(Request::delete(["pools", "web"])).await, Err(ClientError::Config(_))));
-    assert_eq!(old.seen().len(), 2, "it is asked once each time, and would have deleted the pool");
-    assert_eq!(both.send(Request::get(["pools"])).await.expect("an answer").node, new.url);
+    assert_eq!(old.requests().len(), 2, "it is asked once each time, and would have deleted the pool");
+    assert_eq!(both.send(Request::get(["pools"])).await.expect("a response").node, new.url);
     assert_eq!(both.answered_as_of(), Some(AsOf { record: 7, time: "then".to_owned() }));
 }
 
@@ -306,19 +271,19 @@ async fn lists_are_paged_and_unknown_fields_are_ignored() {
         "created":"2026-11-22T00:00:00.000Z","pool":"web","added_later":1}],"next":"a"}"#;
     const SECOND: &str = r#"{"items":[{"id":"b","category":"added_later","severity":"INFO","text":"new",
         "created":"2026-11-22T00:00:01.000Z"}],"next":null}"#;
-    let node = Node::start(&[Action::Respond("200 OK", FIRST), Action::Respond("200 OK", SECOND)]).await;
+    let node = MockServer::scripted([Reaction::respond(200, FIRST), Reaction::respond(200, SECOND)]);
     let messages = client(&[&node.url], 20_000).messages().await.expect("both pages");
     let read: Vec<_> =
         messages.iter().map(|message| (&*message.id, message.pool.as_deref(), message.created.millis())).collect();
     assert_eq!(read, [("a", Some("web"), 1_795_305_600_000), ("b", None, 1_795_305_601_000)]);
-    assert!(node.seen()[1].starts_with("GET /api/v1/messages?limit=10000&after=a "), "{:?}", node.seen());
+    assert_eq!(node.requests()[1].line(), "GET /api/v1/messages?limit=10000&after=a");
 }
 
 #[tokio::test]
 async fn refusals_are_parsed_with_their_numbers() {
     const FULL: &str =
         r#"{"error":{"code":"quota_beyond_stack","message":"no room","numbers":{"asked_bytes":9,"free_bytes":4}}}"#;
-    let node = Node::start(&[Action::Respond("409 Conflict", FULL)]).await;
+    let node = MockServer::scripted([Reaction::respond(409, FULL)]);
     let error = client(&[&node.url], 20_000).pool("web").await.expect_err("refused");
     assert!(
         matches!(error.refusal(), Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. })),
@@ -352,17 +317,17 @@ fn typed_writes_omit_unset_fields_and_send_null_to_remove_a_limit() {
 #[tokio::test]
 async fn typed_writes_carry_a_reason_and_an_idempotency_key_and_can_be_dry_runs() {
     const ROLE: &str = r#"{"name":"ops","rights":["view"],"builtin":false,"added_later":1}"#;
-    let node = Node::start(&[Action::Respond("200 OK", ROLE), Action::Respond("204 No Content", "")]).await;
-    let client = client(&[&node.url], 4_000).with_reason("order 7").expect("a valid reason");
+    let node = MockServer::scripted([Reaction::respond(200, ROLE), Reaction::respond(204, "")]);
+    let client = client(&[&node.url], 60_000).with_reason("order 7").expect("a valid reason");
     let role = client.put_role("ops", &types::RoleRights::new(["view"])).await.expect("a role");
     assert_eq!(role.rights, ["view"]);
     client.with_dry_run().delete_role("ops").await.expect("an empty response");
 
-    let seen = node.seen();
-    assert!(seen[0].starts_with("PUT /api/v1/roles/ops "), "{seen:?}");
-    assert!(seen[1].starts_with("DELETE /api/v1/dry-run/roles/ops "), "{seen:?}");
-    assert_eq!(header(&seen[0], "quartermaster-reason").as_deref(), Some("order 7"));
-    assert!(header(&seen[0], "idempotency-key").is_some());
+    let requests = node.requests();
+    assert_eq!(requests[0].line(), "PUT /api/v1/roles/ops");
+    assert_eq!(requests[1].line(), "DELETE /api/v1/dry-run/roles/ops");
+    assert_eq!(requests[0].header("quartermaster-reason"), Some("order 7"));
+    assert!(requests[0].header("idempotency-key").is_some());
 }
 
 #[test]

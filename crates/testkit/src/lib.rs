@@ -1,6 +1,32 @@
-//! Test support shared by several crates: a ledger with a clock, history generators, and the state's invariants.
+//! Test support shared by several crates.
+//!
+//! | to | use |
+//! |---|---|
+//! | run a program and check its output | [`Command`] |
+//! | wait for a condition | [`wait_for`] |
+//! | send an HTTP request | [`exchange`] |
+//! | mock an HTTP server | [`MockServer`] |
+//! | give up on a missing prerequisite | [`skip`] |
+//! | test the domain rules | [`world`], [`history`] and [`invariants`] |
+//!
+//! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness.rs`.
 
+mod command;
+mod environment;
 pub mod history;
-pub mod http;
+mod http;
 pub mod invariants;
+mod mock;
+mod output;
+mod prerequisites;
+mod wait;
 pub mod world;
+
+pub use command::{Command, Process};
+pub use environment::{free_address, noon_zone, temp_dir, unix_seconds};
+pub use http::{Response, exchange, exchange_raw, parse_response};
+pub use mock::{MockRequest, MockServer, Reaction};
+pub use output::{Output, assert_contains};
+pub use prerequisites::{client_library, lint_metrics, skip};
+pub use rustix::process::Signal;
+pub use wait::{TIMEOUT, wait_for, wait_for_async, wait_for_text};

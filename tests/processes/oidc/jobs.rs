@@ -1,50 +1,43 @@
 //! Jobs exchange ID tokens for logins.
 
 use std::fs;
-use std::process::Output;
 
 use aws_lc_rs::hmac;
 use futures_util::{StreamExt as _, stream};
 use quartermaster::client::{Client, ClientConfig, IdToken, Report, Row, Secret};
+use quartermaster_testkit::{Output, Response, assert_contains, exchange, unix_seconds, wait_for};
 use serde_json::{Value, json};
 
-use super::provider::{AUDIENCE, Key, Provider, base64, now};
-use super::{admin, configure, contains, exits};
-use crate::harness::{Cluster, offline};
-use crate::node::wait_for;
-use crate::wire::{Answer, exchange};
+use super::configure;
+use super::provider::{AUDIENCE, Key, Provider, base64};
+use crate::files::{contains_text, files_under};
+use crate::harness::Cluster;
 
 fn settings(provider: &Provider) -> String {
-    format!("[[oidc]]\nname = 'ci'\nissuer = '{}'\naudience = '{AUDIENCE}'\n", provider.url)
+    format!("[[oidc]]\nname = 'ci'\nissuer = '{}'\naudience = '{AUDIENCE}'\n", provider.server.url)
 }
 
 /// Returns one node whose user `batch` trusts project 42 of the provider.
 fn trusting(provider: &Provider) -> Cluster {
     let mut cluster = Cluster::licensed(1);
     configure(&mut cluster, 0, &settings(provider));
-    admin(&cluster, "user create batch --role seat_holder,reporter --no-password", 0);
-    admin(&cluster, "user trust batch --provider ci --claim project_id=42", 0);
+    cluster.run("user create batch --role seat_holder,reporter --no-password").succeeds();
+    cluster.run("user trust batch --provider ci --claim project_id=42").succeeds();
     cluster
 }
 
-fn log_in(cluster: &Cluster, token: &str) -> Answer {
+fn log_in(cluster: &Cluster, token: &str) -> Response {
     let body = json!({"id_token": token}).to_string();
     exchange(cluster.nodes[0].api, "POST", "/api/v1/login/oidc", "", body.as_bytes()).expect("a response")
 }
 
 /// Runs a command with the ID token in `job.jwt`.
 fn as_job(cluster: &Cluster, line: &str) -> Output {
-    let options = format!("--addr {} --id-token-file {}", cluster.nodes[0].url(), cluster.path("job.jwt").display());
-    offline(&options.split(' ').chain(line.split(' ')).collect::<Vec<_>>())
+    cluster.anonymous(&format!("--addr {} --id-token-file job.jwt {line}", cluster.nodes[0].url())).run()
 }
 
 fn logins(cluster: &Cluster) -> Vec<Value> {
     cluster.get(0, "/api/v1/tokens?user=batch&all=true")["items"].as_array().expect("a list").clone()
-}
-
-fn metrics(cluster: &Cluster, index: usize) -> String {
-    let answer = exchange(cluster.nodes[index].metrics, "GET", "/metrics", "", b"").expect("a response");
-    String::from_utf8(answer.body).expect("text")
 }
 
 fn invalid_tokens(provider: &Provider) -> Vec<(String, &'static str)> {
@@ -59,13 +52,13 @@ fn invalid_tokens(provider: &Provider) -> Vec<(String, &'static str)> {
         (token(json!({"aud": [AUDIENCE, "https://vault.example"]})), "(claim aud)"),
         (token(json!({"aud": null})), "claim aud"),
         (token(json!({"iss": "https://other.example"})), "(claim iss)"),
-        (token(json!({"iss": [provider.url]})), "(claim iss)"),
+        (token(json!({"iss": [provider.server.url]})), "(claim iss)"),
         (token(json!({"iss": null})), "(claim iss)"),
-        (token(json!({"exp": now() - 120})), "(claim exp)"),
+        (token(json!({"exp": unix_seconds() - 120})), "(claim exp)"),
         (token(json!({"exp": null})), "claim exp"),
-        (token(json!({"nbf": now() + 600})), "(claim nbf)"),
+        (token(json!({"nbf": unix_seconds() + 600})), "(claim nbf)"),
         (token(json!({"nbf": u64::MAX})), "(claim nbf)"),
-        (token(json!({"iat": now() + 600})), "(claim iat)"),
+        (token(json!({"iat": unix_seconds() + 600})), "(claim iat)"),
         (token(json!({"iat": null})), "claim iat"),
         (token(json!({"sub": null})), "claim sub"),
         (format!("{}.", unsigned("none")), "\\\"none\\\" (header alg)"),
@@ -79,7 +72,7 @@ fn invalid_tokens(provider: &Provider) -> Vec<(String, &'static str)> {
         (key.sign(&json!({"crit": ["exp"]}), &claims), "(header crit)"),
         (stranger.sign(&json!({"kid": key.public()["kid"]}), &claims), "not signed by a current key"),
         (
-            stranger.sign(&json!({"jwk": stranger.public(), "jku": format!("{}/jku", provider.url)}), &claims),
+            stranger.sign(&json!({"jwk": stranger.public(), "jku": format!("{}/jku", provider.server.url)}), &claims),
             "not signed",
         ),
         (valid.replace(&signature(&valid), &signature(&other)), "not signed by a current key"),
@@ -97,34 +90,32 @@ fn invalid_tokens_are_rejected_and_no_token_is_stored_or_logged() {
     let cluster = trusting(&provider);
     let invalid = invalid_tokens(&provider);
     for (token, expected) in &invalid {
-        let answer = log_in(&cluster, token);
-        assert_eq!((answer.status, &answer.json()["error"]["code"]), (401, &json!("id_token_rejected")), "{expected}");
-        contains(&answer.json().to_string(), expected);
-        assert!(!answer.json().to_string().contains("project_id"), "rules are not revealed: {answer:?}");
+        let response = log_in(&cluster, token);
+        assert_eq!(
+            (response.status, &response.json()["error"]["code"]),
+            (401, &json!("id_token_rejected")),
+            "{expected}"
+        );
+        assert_contains(&response.json().to_string(), expected);
+        assert!(!response.json().to_string().contains("project_id"), "rules are not revealed: {response:?}");
     }
     let records = || cluster.get(0, "/api/v1/journal?kind=sign_in")["records"].clone();
     assert_eq!(records(), json!([]), "strangers cannot write to the journal");
-    let reads = provider.served().requests.iter().filter(|request| !request.contains("/.well-known/")).count();
+    let reads = provider.server.requests().iter().filter(|request| !request.target.contains("/.well-known/")).count();
     assert!(reads <= 2, "unknown keys caused {reads} requests");
 
-    let valid = provider.token(&json!({"aud": [AUDIENCE], "project_id": 42, "exp": now() - 5}));
+    let valid = provider.token(&json!({"aud": [AUDIENCE], "project_id": 42, "exp": unix_seconds() - 5}));
     assert_eq!(
         log_in(&cluster, &valid).expect_ok("a list, a number, and a clock that is slightly off")["username"],
         "batch"
     );
     assert_eq!((&records()[0]["actor"], &records()[0]["credential"]), (&json!("batch"), &json!("id_token")));
-    contains(&records()[0]["events"][0].to_string(), "project_path:eda/sim");
+    assert_contains(&records()[0]["events"][0].to_string(), "project_path:eda/sim");
     let log = cluster.nodes[0].log_text();
-    contains(&log, "the nearest rule, of user batch, requires project_id=");
-    let mut folders = vec![cluster.folder.path().to_owned()];
-    let signature = valid.rsplit('.').next().expect("a signature").as_bytes();
-    while let Some(path) = folders.pop() {
-        folders.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
-        let bytes = fs::read(&path).unwrap_or_default();
-        assert!(
-            !bytes.split(|byte| *byte == 0).any(|part| part.windows(32).any(|some| *some == signature[..32])),
-            "{path:?}"
-        );
+    assert_contains(&log, "the nearest rule, of user batch, requires project_id=");
+    let signature = valid.rsplit('.').next().expect("a signature");
+    for path in files_under(cluster.folder.path()) {
+        assert!(!contains_text(&fs::read(&path).unwrap_or_default(), &signature[..32]), "{path:?}");
     }
     assert!(!log.contains("eyJ"), "{log}");
 }
@@ -142,25 +133,25 @@ fn keys_rotate_and_a_stopped_provider_stops_only_new_sign_ins() {
     assert_eq!(log_in(&cluster, &old).status, 401, "the provider has withdrawn that key");
 
     provider.served().is_down = true;
-    contains(&admin(&cluster, "oidc check", 5), "provider ci: cannot read");
-    contains(&metrics(&cluster, 0), "quartermaster_oidc_provider_up{provider=\"ci\"} 0");
-    contains(&cluster.get(0, "/api/v1/attention").to_string(), "provider_unavailable");
+    cluster.run("oidc check").exits(5).prints("provider ci: cannot read");
+    assert_contains(&cluster.nodes[0].scrape(), "quartermaster_oidc_provider_up{provider=\"ci\"} 0");
+    assert_contains(&cluster.get(0, "/api/v1/attention").to_string(), "provider_unavailable");
     log_in(&cluster, &new).expect_ok("known keys stay in use");
 
     configure(&mut cluster, 0, &settings(&provider));
-    let answer = log_in(&cluster, &new);
-    assert_eq!((answer.status, &answer.json()["error"]["code"]), (503, &json!("provider_unavailable")));
-    assert!(!answer.json().to_string().contains(&provider.url), "{answer:?}");
-    cluster.nodes[0].ask("GET", "/api/v1/whoami", &login, b"").expect("a response").expect_ok("an earlier login");
-    contains(&admin(&cluster, "whoami", 0), "password");
-    contains(&cluster.nodes[0].log_text(), "cannot read the keys of an OpenID Connect provider");
+    let response = log_in(&cluster, &new);
+    assert_eq!((response.status, &response.json()["error"]["code"]), (503, &json!("provider_unavailable")));
+    assert!(!response.json().to_string().contains(&provider.server.url), "{response:?}");
+    cluster.nodes[0].request("GET", "/api/v1/whoami", &login, b"").expect("a response").expect_ok("an earlier login");
+    cluster.run("whoami").succeeds().prints("password");
+    assert_contains(&cluster.nodes[0].log_text(), "cannot read the keys of an OpenID Connect provider");
 
     provider.served().is_down = false;
     wait_for("the node reads the keys by itself", || {
-        let answer = log_in(&cluster, &new);
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = log_in(&cluster, &new);
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
-    admin(&cluster, "oidc check", 0);
+    cluster.run("oidc check").succeeds();
 }
 
 #[test]
@@ -171,28 +162,28 @@ fn commands_sign_in_with_a_file_and_sign_out_at_their_end() {
     cluster.install(&cluster.signed(&json!({"label": "seats", "seats": [{"type": "sim", "count": 1}]})));
     let file = cluster.path("job.jwt");
     fs::write(&file, provider.token(&json!({"runner": {"id": 7}})) + "\n").expect("written");
-    contains(&exits(&as_job(&cluster, "whoami"), 0), "batch");
-    contains(&exits(&as_job(&cluster, "seat run sim -- env"), 0), "QUARTERMASTER_SEAT=");
-    contains(&exits(&as_job(&cluster, "token create"), 4), "restricted token");
-    contains(&exits(&as_job(&cluster, "login"), 2), "cannot be saved");
-    assert!(!exits(&as_job(&cluster, "user show batch"), 0).contains("project_id"));
-    exits(&as_job(&cluster, "oidc check"), 4);
+    as_job(&cluster, "whoami").succeeds().prints("batch");
+    as_job(&cluster, "seat run sim -- env").succeeds().prints("QUARTERMASTER_SEAT=");
+    as_job(&cluster, "token create").exits(4).prints("restricted token");
+    as_job(&cluster, "login").exits(2).prints("cannot be saved");
+    as_job(&cluster, "user show batch").succeeds().does_not_print("project_id");
+    as_job(&cluster, "oidc check").exits(4);
     assert_eq!(logins(&cluster), Vec::<Value>::new());
 
     let check = format!("oidc check {}", file.display());
-    let checked = admin(&cluster, &check, 0);
-    ["/runner/id", "signs in as user batch"].into_iter().for_each(|expected| contains(&checked, expected));
-    admin(&cluster, "user create other --no-password", 0);
-    contains(&admin(&cluster, "user trust other --provider ci", 6), "needs a claim");
-    admin(&cluster, "user trust other --provider ci --claim /runner/id=7", 0);
-    contains(&exits(&as_job(&cluster, "whoami"), 4), "several users");
-    contains(&exits(&as_job(&cluster, "whoami --user other"), 0), "other");
-    contains(&exits(&as_job(&cluster, "whoami --user admin"), 4), "does not trust");
-    admin(&cluster, "user untrust other --provider ci", 0);
-    admin(&cluster, "user edit batch --disable", 0);
-    contains(&admin(&cluster, &check, 6), "user batch does, but is disabled");
-    contains(&admin(&cluster, "user trust other --provider typo --claim sub=a*", 0), "no provider for jobs named typo");
-    contains(&admin(&cluster, "oidc check", 5), "user other refers to typo");
+    let checked = cluster.run(&check).succeeds().text();
+    ["/runner/id", "signs in as user batch"].into_iter().for_each(|expected| assert_contains(&checked, expected));
+    cluster.run("user create other --no-password").succeeds();
+    cluster.run("user trust other --provider ci").exits(6).prints("needs a claim");
+    cluster.run("user trust other --provider ci --claim /runner/id=7").succeeds();
+    as_job(&cluster, "whoami").exits(4).prints("several users");
+    as_job(&cluster, "whoami --user other").succeeds().prints("other");
+    as_job(&cluster, "whoami --user admin").exits(4).prints("does not trust");
+    cluster.run("user untrust other --provider ci").succeeds();
+    cluster.run("user edit batch --disable").succeeds();
+    cluster.run(&check).exits(6).prints("user batch does, but is disabled");
+    cluster.run("user trust other --provider typo --claim sub=a*").succeeds().prints("no provider for jobs named typo");
+    cluster.run("oidc check").exits(5).prints("user other refers to typo");
 }
 
 #[test]
@@ -222,8 +213,8 @@ fn many_clients_share_a_user_and_sign_in_again_with_a_rotated_file() {
     fs::write(&file, token.expose()).expect("written");
     let pod = client(IdToken::from_file(&file));
     let first = runtime.block_on(pod.whoami()).expect("signed in").token_id;
-    admin(&cluster, "user trust batch --provider ci --claim project_id=43", 0);
-    admin(&cluster, "user untrust batch --provider ci --claim project_id=42", 0);
+    cluster.run("user trust batch --provider ci --claim project_id=43").succeeds();
+    cluster.run("user untrust batch --provider ci --claim project_id=42").succeeds();
     assert!(runtime.block_on(pod.whoami()).expect_err("no longer trusted").is_denied());
     fs::write(&file, provider.token(&json!({"project_id": "43"}))).expect("written");
     assert_ne!(runtime.block_on(pod.whoami()).expect("signed in again").token_id, first);
@@ -235,8 +226,9 @@ fn nodes_with_different_settings_are_found() {
     let provider = Provider::start(Key::ec());
     let mut cluster = Cluster::start(1);
     cluster.join();
-    let hash = |cluster: &Cluster, index| {
-        metrics(cluster, index)
+    let hash = |cluster: &Cluster, index: usize| {
+        cluster.nodes[index]
+            .scrape()
             .lines()
             .find(|line| line.starts_with("quartermaster_oidc_settings_info"))
             .map(str::to_owned)
@@ -244,8 +236,8 @@ fn nodes_with_different_settings_are_found() {
     configure(&mut cluster, 0, &settings(&provider));
     configure(&mut cluster, 1, &settings(&provider).replace(AUDIENCE, "https://typo.example"));
     assert_ne!(hash(&cluster, 0), hash(&cluster, 1));
-    contains(&admin(&cluster, "oidc check", 5), "different [[oidc]] settings");
+    cluster.run("oidc check").exits(5).prints("different [[oidc]] settings");
     configure(&mut cluster, 1, &settings(&provider));
     assert_eq!(hash(&cluster, 0), hash(&cluster, 1));
-    admin(&cluster, "oidc check", 0);
+    cluster.run("oidc check").succeeds();
 }

@@ -5,12 +5,12 @@ use std::fs;
 
 use quartermaster::api::request::split_query;
 use quartermaster::domain::name::sha256;
+use quartermaster_testkit::{Response, assert_contains, exchange};
 use serde_json::{Value, json};
 
+use super::configure;
 use super::provider::{Key, Provider, base64, with};
-use super::{admin, configure, contains};
 use crate::harness::Cluster;
-use crate::wire::{Answer, exchange};
 
 struct Office {
     cluster: Cluster,
@@ -24,8 +24,8 @@ struct Attempt {
     asked: BTreeMap<String, String>,
 }
 
-fn cookie<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
-    answer
+fn cookie<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response
         .head
         .lines()
         .filter_map(|line| line.strip_prefix("set-cookie: "))
@@ -33,9 +33,9 @@ fn cookie<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
 }
 
 #[track_caller]
-fn shows(answer: &Answer, status: u16, expected: &str) {
-    contains(&String::from_utf8_lossy(&answer.body), expected);
-    assert_eq!((answer.status, cookie(answer, "__Host-qm")), (status, None));
+fn shows(response: &Response, status: u16, expected: &str) {
+    assert_contains(&response.text(), expected);
+    assert_eq!((response.status, cookie(response, "__Host-qm")), (status, None));
 }
 
 impl Office {
@@ -47,19 +47,19 @@ impl Office {
         let settings = format!(
             "[[oidc]]\nname = 'corp'\nissuer = '{}'\nclient_id = 'qm'\nclient_secret_file = {secret:?}\n\
              redirect = 'https://qm.example/ui/oidc/callback'\n",
-            provider.url
+            provider.server.url
         );
         for index in 0..nodes {
             (index > 0).then(|| cluster.join());
             configure(&mut cluster, index, &settings);
         }
-        admin(&cluster, "user-group put operators --role operator", 0);
-        admin(&cluster, "user-group link operators --provider corp --group licensing", 0);
+        cluster.run("user-group put operators --role operator").succeeds();
+        cluster.run("user-group link operators --provider corp --group licensing").succeeds();
         Office { cluster, provider }
     }
 
     /// Sends a request to the last node.
-    fn get(&self, path: &str, cookie: &str) -> Answer {
+    fn get(&self, path: &str, cookie: &str) -> Response {
         let node = self.cluster.nodes.last().expect("a node");
         exchange(node.api, "GET", path, &format!("Cookie: {cookie}\r\n"), b"").expect("a response")
     }
@@ -67,11 +67,13 @@ impl Office {
     /// Starts on the first node, and has the provider issue a code for a person.
     fn start(&self, next: &str, claims: &Value, user_info: &Value) -> Attempt {
         let path = format!("/ui/oidc/start?provider=corp&next={next}");
-        let answer = exchange(self.cluster.nodes[0].api, "GET", &path, "", b"").expect("a response");
-        let query = answer.header("location").and_then(|url| url.strip_prefix(&format!("{}/auth?", self.provider.url)));
+        let response = exchange(self.cluster.nodes[0].api, "GET", &path, "", b"").expect("a response");
+        let query = response
+            .header("location")
+            .and_then(|url| url.strip_prefix(&format!("{}/auth?", self.provider.server.url)));
         let asked = BTreeMap::from_iter(split_query(query.expect("a redirect to the provider")).expect("a query"));
         let (cookie, flags) =
-            cookie(&answer, "__Host-qm-oidc").and_then(|line| line.split_once("; ")).expect("a cookie");
+            cookie(&response, "__Host-qm-oidc").and_then(|line| line.split_once("; ")).expect("a cookie");
         assert_eq!(flags, "Path=/; Secure; HttpOnly; SameSite=Lax; Max-Age=600");
         let claims = with(self.provider.claims(&json!({"aud": "qm", "sub": "7", "nonce": asked["nonce"]})), claims);
         let tokens = json!({"id_token": self.provider.key.sign(&json!({}), &claims), "access_token": "access"});
@@ -82,10 +84,10 @@ impl Office {
     }
 
     fn callback(&self, attempt: &Attempt) -> String {
-        format!("/ui/oidc/callback?code=c0de&state={}&iss={}", attempt.asked["state"], self.provider.url)
+        format!("/ui/oidc/callback?code=c0de&state={}&iss={}", attempt.asked["state"], self.provider.server.url)
     }
 
-    fn sign_in(&self, claims: &Value, user_info: &Value) -> Answer {
+    fn sign_in(&self, claims: &Value, user_info: &Value) -> Response {
         let attempt = self.start("/ui/", claims, user_info);
         self.get(&self.callback(&attempt), &attempt.cookie)
     }
@@ -97,31 +99,33 @@ fn a_person_starts_on_one_node_and_finishes_on_another_only_once() {
     shows(&office.get("/ui/pools", ""), 401, "https://qm.example/ui/oidc/start?provider=corp");
     let attempt = office.start("/ui/pools", &json!({}), &json!({}));
     let callback = office.callback(&attempt);
-    let answer = office.get(&callback, &attempt.cookie);
-    assert_eq!((answer.status, answer.header("location")), (303, Some("/ui/pools")), "{answer:?}");
-    contains(cookie(&answer, "__Host-qm-oidc").expect("the attempt ends"), "Max-Age=0");
-    let session = cookie(&answer, "__Host-qm").and_then(|line| line.split(';').next()).expect("a session");
-    contains(&String::from_utf8_lossy(&office.get("/ui/user?name=jane", session).body), &office.provider.url);
+    let response = office.get(&callback, &attempt.cookie);
+    assert_eq!((response.status, response.header("location")), (303, Some("/ui/pools")), "{response:?}");
+    assert_contains(cookie(&response, "__Host-qm-oidc").expect("the attempt ends"), "Max-Age=0");
+    let session = cookie(&response, "__Host-qm").and_then(|line| line.split(';').next()).expect("a session");
+    assert_contains(&office.get("/ui/user?name=jane", session).text(), &office.provider.server.url);
 
-    let redeemed = office.provider.served().requests.iter().find(|request| request.starts_with("POST /token")).cloned();
-    let redeemed = redeemed.expect("the code was redeemed");
+    let requests = office.provider.server.requests();
+    let redeemed = requests.iter().find(|request| request.line() == "POST /token").expect("the code was redeemed");
     // RFC 6749, section 2.3.1: `qm:s3%3Acr%2Bt`
-    contains(&redeemed, "authorization: Basic cW06czMlM0FjciUyQnQ=");
-    let verifier = redeemed.split("code_verifier=").nth(1).expect("a verifier");
+    assert_eq!(redeemed.header("authorization"), Some("Basic cW06czMlM0FjciUyQnQ="));
+    let verifier = redeemed.body.split("code_verifier=").nth(1).expect("a verifier");
     assert_eq!(base64(sha256(&[verifier.as_bytes()])), attempt.asked["code_challenge"]);
 
     shows(&office.get(&callback, session), 403, "already finished");
     shows(&office.get(&callback, &attempt.cookie), 403, "was already used");
 
     let login = session.trim_start_matches("__Host-qm=");
-    let token =
-        office.cluster.nodes[0].ask("POST", "/api/v1/tokens", login, b"{}").expect("a response").expect_ok("a token");
+    let token = office.cluster.nodes[0]
+        .request("POST", "/api/v1/tokens", login, b"{}")
+        .expect("a response")
+        .expect_ok("a token");
     let millis = |field: &str| {
         token[field].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok()).expect("a time").as_millisecond()
     };
     assert_eq!((&token["restricted"], millis("expires") - millis("created")), (&json!(true), 30 * 86_400_000));
     let body = json!({"username": "jane", "password": ""}).to_string();
-    assert_eq!(office.cluster.ask(0, "POST", "/api/v1/login", body.as_bytes()).expect("a response").status, 401);
+    assert_eq!(office.cluster.request(0, "POST", "/api/v1/login", body.as_bytes()).expect("a response").status, 401);
 }
 
 #[test]
@@ -152,7 +156,7 @@ fn responses_that_belong_to_another_sign_in_or_person_are_rejected() {
     }
     assert_eq!(office.cluster.get(0, "/api/v1/users")["total"], 1);
     let log = office.cluster.nodes[0].log_text();
-    ["has 1 groups", "check groups_claim and scopes"].into_iter().for_each(|expected| contains(&log, expected));
+    ["has 1 groups", "check groups_claim and scopes"].into_iter().for_each(|expected| assert_contains(&log, expected));
     assert!(!log.contains("eyJ") && !log.contains("c0de"), "{log}");
 
     let attempt = office.start("//evil.example", &none, &none);
@@ -163,8 +167,8 @@ fn responses_that_belong_to_another_sign_in_or_person_are_rejected() {
     assert_eq!(office.cluster.get(0, "/api/v1/tokens?user=jane")["items"].as_array().map(Vec::len), Some(2));
 
     let body = json!({"id_token": office.provider.token(&json!({"aud": "qm"}))}).to_string();
-    let answer = office.cluster.ask(0, "POST", "/api/v1/login/oidc", body.as_bytes()).expect("a response");
-    contains(&format!("{answer:?}"), "no provider for jobs");
+    let response = office.cluster.request(0, "POST", "/api/v1/login/oidc", body.as_bytes()).expect("a response");
+    assert_contains(&format!("{response:?}"), "no provider for jobs");
     let attempt = office.start("/ui/", &none, &none);
     office.provider.served().is_down = true;
     shows(&office.get(&office.callback(&attempt), &attempt.cookie), 503, "passwords still work");
@@ -176,32 +180,31 @@ fn config_apply_sets_rules_and_links_and_leaves_people_alone() {
     let cluster = &office.cluster;
     assert_eq!(office.sign_in(&json!({}), &json!({})).status, 303);
     let file = cluster.path("cluster.toml");
-    let apply = |text: &str, flags: &str, code| {
+    let apply = |text: &str, flags: &str| {
         fs::write(&file, text).expect("written");
-        admin(cluster, &format!("config apply {} {flags}", file.display()), code)
+        cluster.run(&format!("config apply {} {flags}", file.display()))
     };
     let wanted = "[users.batch]\ntrust = [{ provider = 'ci', claims = { project_id = '42' } }]\n\
                   [user_groups.operators]\nmembers = ['batch']\n\
                   [user_groups.viewers]\nroles = ['viewer']\nlinks = [{ provider = 'corp', group = 'staff' }]\n";
-    contains(&apply(wanted, "--prune users", 0), "project_id");
-    apply(wanted, "--check", 0);
+    apply(wanted, "--prune users").succeeds().prints("project_id");
+    apply(wanted, "--check").succeeds();
     assert_eq!(cluster.get(0, "/api/v1/user-groups/operators")["members"], json!(["batch", "jane"]));
-    contains(&admin(cluster, "user show batch", 0), "trusts ci: project_id=42");
-    contains(&admin(cluster, "user-group show viewers", 0), "linked to corp: staff");
-    contains(&admin(cluster, "journal tail --object batch -o json", 0), "trust_set");
+    cluster.run("user show batch").succeeds().prints("trusts ci: project_id=42");
+    cluster.run("user-group show viewers").succeeds().prints("linked to corp: staff");
+    cluster.run("journal tail --object batch -o json").succeeds().prints("trust_set");
     let page = office.sign_in(&json!({}), &json!({}));
     assert_eq!((page.status, &cluster.get(0, "/api/v1/users/jane")["groups"]), (303, &json!(["operators", "viewers"])));
 
-    let exported = admin(cluster, "config export", 0);
+    let exported = cluster.run("config export").succeeds().text();
     assert!(exported.contains("project_id") && !exported.contains("jane"), "{exported}");
-    apply(&exported, "--check --prune users", 0);
-    admin(cluster, "user trust admin --provider ci --claim project_id=1", 0);
-    apply(&exported, "--check", 8);
-    contains(
-        &apply("[users.batch]\ntrust = [{ provider = 'ci', claims = {} }]", "--yes", 2),
-        "line 2: a trust rule needs",
-    );
-    apply("[users.batch]\ntrust = []\n[user_groups.viewers]\nmembers = ['batch']\nlinks = []", "--yes", 0);
+    apply(&exported, "--check --prune users").succeeds();
+    cluster.run("user trust admin --provider ci --claim project_id=1").succeeds();
+    apply(&exported, "--check").exits(8);
+    apply("[users.batch]\ntrust = [{ provider = 'ci', claims = {} }]", "--yes")
+        .exits(2)
+        .prints("line 2: a trust rule needs");
+    apply("[users.batch]\ntrust = []\n[user_groups.viewers]\nmembers = ['batch']\nlinks = []", "--yes").succeeds();
     assert_eq!(cluster.get(0, "/api/v1/user-groups/viewers")["members"], json!(["batch"]));
     assert_eq!(cluster.get(0, "/api/v1/users/batch")["trust"], Value::Null);
 }

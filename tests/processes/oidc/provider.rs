@@ -1,17 +1,14 @@
 //! An OpenID Connect provider whose keys and responses a test controls. `scripts/soak oidc` uses real ones.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread;
-use std::time::UNIX_EPOCH;
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::{KeySize, PublicKeyComponents};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quartermaster_testkit::{MockServer, Reaction, unix_seconds};
 use serde_json::{Value, json};
 
 /// The audience of the tokens for jobs.
@@ -19,10 +16,6 @@ pub(super) const AUDIENCE: &str = "https://qm.example";
 
 pub(super) fn base64(bytes: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
-}
-
-pub(super) fn now() -> u64 {
-    UNIX_EPOCH.elapsed().expect("the clock is set").as_secs()
 }
 
 /// Returns an object with some fields changed. A null removes a field.
@@ -83,33 +76,31 @@ impl Key {
 pub(super) struct Served {
     /// The responses by path. That of `/token` is sent only once, because a code can be redeemed only once.
     pub(super) pages: BTreeMap<&'static str, Value>,
-    /// The requests so far, each with its headers and body.
-    pub(super) requests: Vec<String>,
     /// If true, connections are closed without a response.
     pub(super) is_down: bool,
 }
 
 pub(super) struct Provider {
-    pub(super) url: String,
+    pub(super) server: MockServer,
     pub(super) key: Key,
     served: Arc<Mutex<Served>>,
 }
 
 impl Provider {
     pub(super) fn start(key: Key) -> Provider {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let served = Arc::new(Mutex::new(Served::default()));
+        let shared = Arc::clone(&served);
+        let server = MockServer::start(move |request| respond(&request.target, &shared));
+
+        let url = &server.url;
         let metadata = json!({
             "issuer": url, "jwks_uri": format!("{url}/keys"), "authorization_endpoint": format!("{url}/auth"),
             "token_endpoint": format!("{url}/token"), "userinfo_endpoint": format!("{url}/me"),
             "authorization_response_iss_parameter_supported": true,
         });
-        let pages =
+        served.lock().expect("not poisoned").pages =
             [("/.well-known/openid-configuration", metadata), ("/keys", json!({"keys": [key.public()]}))].into();
-        let served = Arc::new(Mutex::new(Served { pages, ..Served::default() }));
-        let shared = Arc::clone(&served);
-        thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(respond(&stream, &shared))));
-        Provider { url, key, served }
+        Provider { server, key, served }
     }
 
     pub(super) fn served(&self) -> MutexGuard<'_, Served> {
@@ -119,8 +110,8 @@ impl Provider {
     /// Returns the claims of a job in project 42, with some changes.
     pub(super) fn claims(&self, changes: &Value) -> Value {
         let claims = json!({
-            "iss": self.url, "aud": AUDIENCE, "sub": "project_path:eda/sim:ref_type:branch:ref:main", "project_id": "42",
-            "iat": now(), "nbf": now() - 5, "exp": now() + 3_600,
+            "iss": self.server.url, "aud": AUDIENCE, "sub": "project_path:eda/sim:ref_type:branch:ref:main", "project_id": "42",
+            "iat": unix_seconds(), "nbf": unix_seconds() - 5, "exp": unix_seconds() + 3_600,
         });
         with(claims, changes)
     }
@@ -130,19 +121,15 @@ impl Provider {
     }
 }
 
-fn respond(mut stream: &TcpStream, served: &Mutex<Served>) -> std::io::Result<()> {
-    let (mut reader, mut request) = (BufReader::new(stream), String::new());
-    while !request.ends_with("\r\n\r\n") && reader.read_line(&mut request)? > 0 {}
-    let length = request.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-    reader.take(length.unwrap_or(0)).read_to_string(&mut request)?;
-    let mut served = served.lock().expect("nobody panics");
+fn respond(path: &str, served: &Mutex<Served>) -> Reaction {
+    let mut served = served.lock().expect("not poisoned");
     if served.is_down {
-        return Ok(());
+        return Reaction::Close;
     }
-    let path = request.split(' ').nth(1).unwrap_or_default();
-    let page = if path == "/token" { served.pages.remove("/token") } else { served.pages.get(path).cloned() };
-    served.requests.push(request);
-    let (status, body) = page.map_or((400, json!({"error": "invalid_grant"})), |page| (200, page));
-    let body = body.to_string();
-    write!(stream, "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+
+    let page = if path == "/token" { served.pages.remove(path) } else { served.pages.get(path).cloned() };
+    match page {
+        Some(page) => Reaction::respond(200, page.to_string()),
+        None => Reaction::respond(400, r#"{"error": "invalid_grant"}"#),
+    }
 }

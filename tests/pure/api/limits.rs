@@ -1,9 +1,7 @@
 //! The HTTP server over a real socket: a request that is too large, too slow, too deep or broken gets an error in the
 //! API's own format, or its connection is closed in time.
 
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use quartermaster::api::offload::Offload;
 use quartermaster::http::limits::Limits;
 use quartermaster::http::listener::Listener;
 use quartermaster::http::{ServerState, Serves};
+use quartermaster_testkit::lint_metrics;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -342,15 +341,7 @@ async fn a_scrape_passes_promtool() {
     ] {
         assert!(text.contains(&format!("{line}\n")), "{line} is missing in\n{text}");
     }
-    let Ok(mut promtool) =
-        Command::new("promtool").args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()
-    else {
-        eprintln!("promtool is not installed: the text was not linted");
-        return;
-    };
-    promtool.stdin.take().expect("is piped").write_all(text.as_bytes()).expect("is read");
-    let output = promtool.wait_with_output().expect("ends");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    lint_metrics(text);
 }
 
 #[tokio::test(flavor = "multi_thread")]

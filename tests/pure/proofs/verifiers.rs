@@ -1,19 +1,18 @@
 //! The client crate, the example in Python, and the example as versions 0.3 and 0.4 released it.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Stdio;
 
 use quartermaster::client::types::Timestamp;
 use quartermaster::client::{Expected, Program, ProofError, Verified};
 use quartermaster::duration::millis;
+use quartermaster_testkit::{Command, Process, client_library};
 use serde_json::{Value, json};
 
 const ISSUER: &str = "examples/example-issuer.pem.pub";
 
 pub(super) struct Verifiers {
-    python: Child,
-    output: BufReader<ChildStdout>,
+    python: Process,
     /// How often each verdict was given.
     pub(super) verdicts: BTreeMap<&'static str, u64>,
     /// The result of the example of 0.3 for the last proof.
@@ -22,19 +21,15 @@ pub(super) struct Verifiers {
 
 impl Verifiers {
     pub(super) fn start() -> Verifiers {
-        let libraries = std::env::var("QUARTERMASTER_CLIENTS").expect("run scripts/test or scripts/cargo test");
-        let mut python = Command::new("python3")
-            .args(["-B", "scripts/tools/verify_proofs.py", ISSUER])
-            .args(["examples/verify_proof.py", "tests/released/7a7d9ae/verify_proof.py"])
+        let python = Command::new("python3")
+            .args(format!("scripts/tools/verify_proofs.py {ISSUER}"))
+            .args("examples/verify_proof.py tests/released/7a7d9ae/verify_proof.py")
             .arg("tests/released/1158ab4/verify_proof.py")
-            .env("PYTHONPATH", libraries + "/cryptography-51.0.1")
+            .env("PYTHONPATH", client_library("cryptography-51.0.1"))
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("Python starts");
-        let output = BufReader::new(python.stdout.take().expect("piped"));
-        Verifiers { python, output, verdicts: BTreeMap::new(), released: Value::Null }
+            .spawn();
+        Verifiers { python, verdicts: BTreeMap::new(), released: Value::Null }
     }
 
     /// Returns the crate's verdict. The example and 0.4's copy have to agree, and 0.3's has to accept what they accept.
@@ -51,9 +46,8 @@ impl Verifiers {
             "proof": proof, "released": released, "seat_type": expected.product, "client": expected.client,
             "nonce": expected.nonce, "renewal": expected.is_renewal, "now_ms": now_ms,
         });
-        let (input, mut line) = (self.python.stdin.as_mut().expect("piped"), String::new());
-        input.write_all(format!("{question}\n").as_bytes()).expect("Python reads");
-        self.output.read_line(&mut line).expect("Python answers");
+        self.python.write_line(&question.to_string());
+        let line = self.python.read_line();
         let [example, of_release, of_0_4]: [Value; 3] = serde_json::from_str(&line).expect("three results");
         assert_eq!(of_0_4, example, "{question}");
 
@@ -68,12 +62,5 @@ impl Verifiers {
         *self.verdicts.entry(code).or_default() += 1;
         self.released = of_release;
         ours
-    }
-}
-
-impl Drop for Verifiers {
-    fn drop(&mut self) {
-        // Waiting closes its input, which ends it.
-        drop(self.python.wait());
     }
 }

@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::process::Command;
+
+use quartermaster_testkit::Command;
 
 use crate::config::WatchSettings;
 use crate::tests::fixture::{Fixture, lines, text};
 
 fn shell(fixture: &Fixture, script: &str) {
-    let output = Command::new("sh").args(["-c", script]).current_dir(fixture.logs()).output().expect("sh runs");
-    assert!(output.status.success(), "{script}: {output:?}");
+    Command::shell(script).current_dir(fixture.logs()).run().succeeds();
 }
 
 /// Returns an agent that watches `path` below the fixture's directory.

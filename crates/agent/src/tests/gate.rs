@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::read_to_string;
 use std::os::unix::fs::MetadataExt as _;
-use std::time::Duration;
 
 use quartermaster_types::api::{Headroom, QuotaState, Timestamp};
 use serde_json::{Value, json};
@@ -164,12 +163,11 @@ async fn a_command_that_fails_or_hangs_is_an_error_and_leaves_no_children() {
     }
     // The command line of a process that has exited is empty or missing.
     let child = format!("/proc/{}/cmdline", fs::read_to_string(pid_file).unwrap().trim());
-    let exited = async {
-        while fs::read(&child).is_ok_and(|line| !line.is_empty()) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), exited).await.expect("the command's child is killed");
+    quartermaster_testkit::wait_for_async("the command's child is killed", || {
+        let line = fs::read_to_string(&child).unwrap_or_default();
+        if line.is_empty() { Ok(()) } else { Err(line) }
+    })
+    .await;
 }
 
 #[test]

@@ -3,15 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use quartermaster_client::{Client, ClientConfig, Report};
-use quartermaster_testkit::http::read_request;
+use quartermaster_testkit::{MockRequest, MockServer, Reaction, Response, wait_for_async};
 use serde::Deserialize;
 use tempfile::TempDir;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::sleep;
 
 use crate::config::{AgentSettings, WatchSettings};
 use crate::tests::fixture::{Counted, bytes, text};
@@ -24,22 +20,15 @@ struct Body {
 
 /// A node of the simulated cluster.
 struct Node {
-    url: String,
+    server: MockServer,
     cluster: Arc<Mutex<Counted>>,
 }
 
 impl Node {
-    async fn start() -> Node {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let url = format!("http://{}", listener.local_addr().expect("an address"));
+    fn start() -> Node {
         let cluster = Arc::new(Mutex::new(Counted::new("C")));
-        let node = Node { url, cluster: Arc::clone(&cluster) };
-        tokio::spawn(async move {
-            while let Ok((socket, _)) = listener.accept().await {
-                answer(socket, &cluster).await;
-            }
-        });
-        node
+        let shared = Arc::clone(&cluster);
+        Node { server: MockServer::start(move |request| respond(request, &shared)), cluster }
     }
 
     fn cluster(&self) -> MutexGuard<'_, Counted> {
@@ -55,33 +44,26 @@ impl Node {
         let watch = vec![WatchSettings { path: text(&folder.path().join("a.log")), ..WatchSettings::default() }];
         let state_dir = Some(folder.path().join("state"));
         let settings = AgentSettings { state_dir, watch, scan_interval_ms: Some(10), ..AgentSettings::default() };
-        let url = self.url.clone();
+        let url = self.server.url.clone();
         let connect = move || Client::new(ClientConfig::new([url.clone()]));
         Agent::open(settings.decide().expect("good settings"), connect).expect("it opens")
     }
 }
 
-async fn answer(mut socket: TcpStream, cluster: &Mutex<Counted>) {
-    let request = read_request(&mut socket).await;
-    if request.starts_with("POST /api/v1/headroom") {
-        // This is how the releases without that route respond. The agent may already have stopped.
-        drop(socket.write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await);
-        return;
+fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
+    if request.line().starts_with("POST /api/v1/headroom") {
+        // This is how the releases without that route respond.
+        return Reaction::respond(404, "");
     }
-    let (_, body) = request.split_once("\r\n\r\n").expect("a body");
-    let Body { reports } = serde_json::from_str(body).expect("reports");
+
+    let Body { reports } = serde_json::from_str(&request.body).expect("reports");
     let delivery = cluster.lock().unwrap_or_else(PoisonError::into_inner).take(&reports);
-    let by = delivery.cluster.expect("a cluster");
-    let body = serde_json::to_string(&delivery.response).expect("JSON");
-    let text = format!(
-        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\nquartermaster-cluster: {}\r\n\
-         quartermaster-restored-from: {}\r\nquartermaster-record: {}\r\n\r\n{body}",
-        body.len(),
-        by.id,
-        by.restored_from.join(" "),
-        by.record
-    );
-    socket.write_all(text.as_bytes()).await.expect("written");
+    let origin = delivery.cluster.expect("a cluster");
+    let response = Response::new(200, serde_json::to_string(&delivery.response).expect("JSON"))
+        .with_header("quartermaster-cluster", origin.id)
+        .with_header("quartermaster-restored-from", origin.restored_from.join(" "))
+        .with_header("quartermaster-record", origin.record);
+    Reaction::Respond(response)
 }
 
 fn write(folder: &Path, length: usize) {
@@ -91,8 +73,8 @@ fn write(folder: &Path, length: usize) {
 }
 
 #[tokio::test]
-async fn an_agent_that_runs_once_learns_of_a_restore_also_when_nothing_is_new() {
-    let (node, folder) = (Node::start().await, tempfile::tempdir().expect("a directory"));
+async fn a_single_run_detects_a_restore_even_without_new_data() {
+    let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
     write(folder.path(), 100);
     node.agent(&folder).once().await.expect("counted");
     assert_eq!(node.cluster().bytes(), 100);
@@ -104,7 +86,7 @@ async fn an_agent_that_runs_once_learns_of_a_restore_also_when_nothing_is_new() 
 
 #[tokio::test]
 async fn an_agent_that_runs_once_succeeds_although_kept_reports_are_refused() -> Result<(), AgentError> {
-    let (node, folder) = (Node::start().await, tempfile::tempdir().expect("a directory"));
+    let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
     for length in [100, 20] {
         write(folder.path(), length);
         node.agent(&folder).once().await?;
@@ -123,18 +105,17 @@ async fn an_agent_that_runs_once_succeeds_although_kept_reports_are_refused() ->
 
 #[tokio::test]
 async fn a_running_agent_resends_while_it_keeps_measuring() -> Result<(), AgentError> {
-    let (node, folder) = (Node::start().await, tempfile::tempdir().expect("a directory"));
+    let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
     for length in [100, 20] {
         write(folder.path(), length);
         node.agent(&folder).once().await?;
     }
     node.restore(1);
     write(folder.path(), 3);
-    let all_counted = async {
-        while node.cluster().bytes() < 123 {
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
+    let all_counted = wait_for_async("all bytes are counted", || {
+        let counted = node.cluster().bytes();
+        if counted >= 123 { Ok(()) } else { Err(counted.to_string()) }
+    });
     node.agent(&folder).run(all_counted).await?;
     assert_eq!(node.cluster().bytes(), 123);
     Ok(())

@@ -1,14 +1,15 @@
 //! The agent runs status programs such as `lmstat`, and parses their output.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use quartermaster::agent::status_output::Status;
-use quartermaster::agent::{Checked, check_sources, flexnet, rlm};
-use quartermaster::client::types::{SourceProblem, SourceState};
+use quartermaster_client::types::{SourceProblem, SourceState};
+use quartermaster_testkit::{Command, temp_dir};
 use serde_json::json;
+
+use crate::source::status::output::Status;
+use crate::{Checked, check_sources, flexnet, rlm};
 
 const LMSTAT: &str = include_str!("status_samples/lmstat.txt");
 const LMSTAT_I: &str = include_str!("status_samples/lmstat-i.txt");
@@ -124,29 +125,18 @@ proptest! {
 
 /// Reads a source whose program is a shell script. The script can read the samples from its own directory.
 async fn read(file_name: &str, script: &str, settings: &str) -> Checked {
-    let folder = tempfile::tempdir().expect("the test's setup works");
+    let folder = temp_dir();
     let program = folder.path().join(file_name);
     // This user name is not valid UTF-8.
     fs::write(folder.path().join("a"), [LMSTAT.as_bytes(), b"  \xe9t\xe9 h d (v1) (s/1 2), start Mon\n"].concat())
-        .expect("the test's setup works");
-    fs::write(folder.path().join("i"), LMSTAT_I).expect("the test's setup works");
-    fs::write(folder.path().join("rlm"), RLMSTAT).expect("the test's setup works");
+        .unwrap();
+    fs::write(folder.path().join("i"), LMSTAT_I).unwrap();
+    fs::write(folder.path().join("rlm"), RLMSTAT).unwrap();
     // Writing the script in this process could fail its start with ETXTBSY while another test forks.
     let text = format!("#!/bin/sh\ncd \"${{0%/*}}\"\n{script}\n");
-    let mut writer = std::process::Command::new("/bin/sh");
-    assert!(
-        writer
-            .args(["-c", "printf %s \"$1\" >\"$0\""])
-            .arg(&program)
-            .arg(text)
-            .status()
-            .expect("the test's setup works")
-            .success()
-    );
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the test's setup works");
-    let settings =
-        toml::from_str(&format!("name = 's'\nprogram = {program:?}\n{settings}")).expect("the test's setup works");
-    check_sources(vec![settings]).await.expect("the test's setup works").remove(0)
+    Command::shell(r#"printf %s "$1" >"$0" && chmod +x "$0""#).arg(&program).arg(text).run().succeeds();
+    let settings = toml::from_str(&format!("name = 's'\nprogram = {program:?}\n{settings}")).unwrap();
+    check_sources(vec![settings]).await.unwrap().remove(0)
 }
 
 const FLEXNET: &str = "kind = 'flexnet'\nserver = '27000@a; x'\n";
