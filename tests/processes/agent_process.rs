@@ -31,14 +31,15 @@ impl Agent {
         fs::create_dir(&logs).expect("cannot create the watched directory");
 
         let settings = format!("slave = '{}'\n[[watch]]\npath = {logs:?}\nsourcetype = 'log'\n", Agent::SLAVE);
-        Agent::with_settings(cluster, &format!("--slave {}", Agent::SLAVE), &settings)
+        Agent::with_settings(cluster, Some(Agent::SLAVE), &settings)
     }
 
-    /// Creates the user `agent` with additional flags, and a configuration file that ends with `settings`.
-    pub(crate) fn with_settings(cluster: &Cluster, user_flags: &str, settings: &str) -> Agent {
+    /// Creates the user `agent`, optionally limited to one slave, and a configuration that ends with `settings`.
+    pub(crate) fn with_settings(cluster: &Cluster, slave: Option<&str>, settings: &str) -> Agent {
         let password = cluster.path("agent.password");
         fs::write(&password, PASSWORD).expect("cannot write the password");
-        cluster.run(&format!("user create agent --role reporter --new-password-file password {user_flags}")).succeeds();
+        let user = json!({"name": "agent", "password": PASSWORD, "roles": ["reporter"], "slave": slave});
+        cluster.write("POST", "/api/v1/users", &user);
 
         let config = cluster.path("agent.toml");
         let state = cluster.path("agent");

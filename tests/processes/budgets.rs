@@ -61,7 +61,7 @@ fn a_team_that_uses_up_its_quota_is_closed_until_the_quota_is_raised() {
          command = ['/bin/sh', '-c', 'test -e $0 && cat >> $0 || ! touch $0', {changes:?}]",
         shipper.server.url
     );
-    let mut agent = Agent::with_settings(&cluster, "", &tables);
+    let mut agent = Agent::with_settings(&cluster, None, &tables);
     shipper.expose(5_000, 5_000);
     agent.start();
     agent.wait_for_status("/counters/0/series", "2");
@@ -94,7 +94,7 @@ fn an_agent_that_only_watches_files_says_that_its_pool_is_over() {
     cluster.run("pool create web --quota 1KB --slave web-1").succeeds();
     let log = cluster.path("a.log");
     fs::write(&log, "x".repeat(2_048)).expect("written");
-    let mut agent = Agent::with_settings(&cluster, "", &format!("slave = 'web-1'\n[[watch]]\npath = {log:?}"));
+    let mut agent = Agent::with_settings(&cluster, None, &format!("slave = 'web-1'\n[[watch]]\npath = {log:?}"));
     agent.start();
     wait_for_text("the pool is over its quota", || read(&cluster, "agent.log"));
     agent.wait_for_status("/pools/0/state", "over");

@@ -7,7 +7,7 @@ use quartermaster_testkit::wait_for;
 
 use crate::files::{files_under, flip};
 use crate::harness::Cluster;
-use crate::node::Node;
+use crate::node::{Node, quartermaster};
 
 #[test]
 fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
@@ -53,6 +53,8 @@ fn journal_verify_asks_a_node_that_the_last_poll_did_not_reach() {
         let members = cluster.view(0)["members"].clone();
         if members[hidden]["down_since"].is_string() { Ok(()) } else { Err(members.to_string()) }
     });
-    let found = cluster.run("journal verify -o json").succeeds().json();
+    // The command waits only briefly for a node that seems down, and checking a password is slow on a busy machine.
+    fs::write(cluster.path("token"), &cluster.token).expect("written");
+    let found = cluster.with_token("token", quartermaster("journal verify -o json")).run().succeeds().json();
     assert!(found["nodes"][hidden]["checked_bytes"].is_u64(), "{found}");
 }
