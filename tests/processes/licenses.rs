@@ -207,7 +207,7 @@ fn status_and_metrics_report_expiring_and_exceeded_limits() {
     ] {
         cluster.install(&cluster.signed(&claims));
     }
-    cluster.run("license grant elastic_basic").succeeds();
+    // The limit on nodes comes from the built-in license that every new cluster has.
     cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": 1, "levels": {"nodes": 1_006}}));
     cluster.run("status").prints_to_stdout("nodes: 1006 in use, but licenses allow 1000");
     let metrics = String::from_utf8(cluster.request(0, "GET", "/metrics", b"").expect("metrics").body).expect("text");
