@@ -91,12 +91,13 @@ async fn identities(client: &Client, anonymous: &Client) -> Result<(), Box<dyn E
 async fn pools(client: &Client) -> Result<(), Box<dyn Error>> {
     let mut pool = types::NewPool::new(NAME, "enterprise", QuotaWord::Bytes(10));
     pool.owner = Some(NAME.to_owned());
-    assert_eq!(client.create_pool(&pool).await?.owner, pool.owner);
-    let moved = client.move_slaves(NAME, &types::MovedSlaves::new(["fourth@*"])).await?;
+    pool.slaves = vec!["fourth@*".to_owned()];
+    let created = client.create_pool(&pool).await?;
+    assert_eq!(created.owner, pool.owner);
 
     let mut changes = types::PoolChanges::default();
     changes.quota = Some(QuotaWord::Bytes(100));
-    client.send(Request::edit_pool(NAME, &changes).if_match(moved.etag.as_deref())).await?;
+    client.send(Request::edit_pool(NAME, &changes).if_match(created.etag.as_deref())).await?;
     assert_eq!(client.edit_pool(NAME, &changes).await?.quota_bytes, Some(100));
 
     let rows = vec![Row { bytes: 95, ..Row::default() }];
@@ -104,6 +105,9 @@ async fn pools(client: &Client) -> Result<(), Box<dyn Error>> {
     let headroom: types::Headroom = client.headroom(&[SLAVE.to_owned()]).await?;
     assert_eq!(headroom.slaves[SLAVE].as_deref(), Some(NAME));
     assert_eq!(headroom.pools[NAME].state, QuotaState::Near);
+
+    let moved = client.move_slaves(NAME, &types::MovedSlaves::new([SLAVE])).await?;
+    assert!(moved.slaves.iter().any(|slave| slave == SLAVE));
     Ok(())
 }
 
