@@ -106,11 +106,11 @@ def check_messages(work: Path, api: str, slack: MockServer) -> None:
     def mails() -> list[str]:
         found = [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in work.glob("mail/new/*")]
         texts = [f"{one['subject']}\n\n{body.get_content()}" for one in found if (body := one.get_body())]
-        return [text for text in texts if text.startswith("License Search <EU> of s0 expires in 10 days")]
+        return [text for text in texts if text.startswith("License Search <EU> on s0 expires in 10 days")]
 
     def is_in_slack() -> bool | Pending:
         texts = [json.loads(received.body)["attachments"][0]["text"] for received in slack.requests]
-        return any("Search &lt;EU> of s0 expires in 10 days" in text for text in texts) or Pending(texts)
+        return any("Search &lt;EU> on s0 expires in 10 days" in text for text in texts) or Pending(texts)
 
     wait_until("the mail has arrived", mails, 3 * ROUND_SECONDS)
     wait_until("the Slack message has arrived", is_in_slack, 3 * ROUND_SECONDS)
