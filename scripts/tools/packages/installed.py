@@ -45,7 +45,9 @@ def machines(work: Path, job: str) -> Iterator[list[Machine]]:
 def install(machine: Machine, package: Path) -> None:
     name = machine.upload(package)
     if package.suffix == ".deb":
-        machine.shell(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ./{name}")
+        # The default configuration file changed in 0.4, so dpkg asks whether to keep an edited one.
+        flags = "--no-install-recommends -o Dpkg::Options::=--force-confold"
+        machine.shell(f"DEBIAN_FRONTEND=noninteractive apt-get install -y {flags} ./{name}")
     else:
         machine.shell(f"tar -xzf {name}", f"{name.removesuffix('.tar.gz')}/install")
 
