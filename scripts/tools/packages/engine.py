@@ -1,6 +1,7 @@
 """A Docker engine for one campaign. It has its own network, mounts, processes and data, and reaches no registry."""
 
 import contextlib
+import json
 import os
 import re
 import sys
@@ -46,7 +47,13 @@ def stand_ins(folder: Path) -> None:
         [name] = re.findall(r"prom/\S+", (ROOT / f"packaging/{server}.Dockerfile").read_text(encoding="utf-8"))
         settings = ["--change", "USER 65534:0", "--change", f'ENTRYPOINT ["/usr/bin/{package}"]']
         system("docker", "import", *settings, folder / f"{server}.tar", name)
-    (folder / "override.yml").write_text("services: { grafana: { profiles: [left-out] } }\n", encoding="utf-8")
+
+    # Compose 1 also lists the services of inactive profiles, so `scripts/stack` builds this one.
+    empty = folder / "grafana"
+    empty.mkdir()
+    (empty / "Dockerfile").write_text("FROM scratch\nLABEL unused=true\n", encoding="utf-8")
+    grafana = {"profiles": ["left-out"], "build": {"context": str(empty), "dockerfile": "Dockerfile"}}
+    (folder / "override.yml").write_text(json.dumps({"services": {"grafana": grafana}}), encoding="utf-8")
     os.environ["COMPOSE_FILE"] = f"{ROOT}/docker-compose.yml:{folder}/override.yml"
 
 
