@@ -36,6 +36,7 @@ pub(crate) struct Findings {
 /// The maintenance state that other tasks can access.
 pub(crate) struct Maintenance {
     findings: Mutex<Findings>,
+    dropping: Mutex<()>,
     is_scrub_asked: AtomicBool,
     /// Allows only one scrub request to read the disk at a time.
     requests: Arc<Semaphore>,
@@ -45,6 +46,7 @@ impl Default for Maintenance {
     fn default() -> Maintenance {
         Maintenance {
             findings: Mutex::default(),
+            dropping: Mutex::default(),
             is_scrub_asked: AtomicBool::new(false),
             requests: Arc::new(Semaphore::new(1)),
         }
@@ -55,6 +57,11 @@ impl Maintenance {
     /// Locks and returns the latest results.
     pub(crate) fn findings(&self) -> MutexGuard<'_, Findings> {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the lock that must be held while days are dropped, so that two deletions never overlap.
+    pub(crate) fn lock_dropping(&self) -> MutexGuard<'_, ()> {
+        self.dropping.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Schedules a full scrub, unless one is in progress.

@@ -13,4 +13,5 @@ pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod state_digests;
 pub(crate) mod state_machine;
+pub(crate) mod sweep;
 pub mod verify;

@@ -50,12 +50,11 @@ pub(super) fn note_short_past(
     settings: &Settings,
     today: Day,
 ) -> Result<(), Unreadable> {
-    let (dropped, for_room, audit_bytes) = shared
-        .journal
-        .with_db(|db| Ok((dropped(db)?, position_in(db, DROPPED_FOR_ROOM_KEY)?, db.bytes_of(Retention::Audit))))?;
+    let (dropped, cause, audit_bytes) =
+        shared.journal.with_db(|db| Ok((dropped(db)?, last_cause(db)?, db.bytes_of(Retention::Audit))))?;
     let mut findings = shared.maintenance.findings();
     findings.short_past = days_if_short(position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
-    findings.room.dropped_for_room = findings.short_past.is_some() && for_room == dropped;
+    findings.room.dropped_for_room = findings.short_past.is_some() && cause == Cause::NoRoom;
     Ok(())
 }
 
@@ -98,6 +97,12 @@ pub(super) fn drop_upto(
 /// Fails on an I/O error.
 pub(crate) fn dropped(db: &StateDb) -> Result<u64, StoreError> {
     position_in(db, DROPPED_KEY)
+}
+
+/// Returns the reason for the last drop.
+pub(super) fn last_cause(db: &StateDb) -> Result<Cause, StoreError> {
+    let was_for_room = position_in(db, DROPPED_FOR_ROOM_KEY)? == dropped(db)?;
+    Ok(if was_for_room { Cause::NoRoom } else { Cause::Expired })
 }
 
 fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {

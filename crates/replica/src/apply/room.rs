@@ -199,7 +199,7 @@ fn reserve(db: &StateDb, space: Space) -> Result<u64, StoreError> {
 
 /// Returns the days that may be dropped early, with their end positions. Recent days are protected both by count and by
 /// date, so that neither a wrong clock nor an outage reduces the number of protected days.
-fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
+pub(super) fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     let kept = &days[days.partition_point(|(_, end)| *end <= dropped)..];
     let older = &kept[..kept.len().saturating_sub(MIN_KEPT_DAYS as usize)];
     &older[..older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS)).map_or(0, |last| last + 1)]

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::shared::{Leadership, Raft, Shared};
 use super::stats;
-use crate::apply::room::Watch;
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::election;
 use crate::cluster::members::{is_live, system};
@@ -43,10 +42,6 @@ const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Time that a stopping node waits for pending writes, and then for its successor (plus the time of an election).
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval between checks for expired bulk records.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval between checks of free disk space. Under full load, the reserve lasts only a few seconds.
-const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of log entries that a purge keeps. An idle cluster's entries are so small that the byte limit alone
 /// would keep them for months.
 const MAX_KEPT_ENTRIES: u64 = 500_000;
@@ -292,35 +287,4 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
         }
     };
     timeout(SNAPSHOT_TIMEOUT, known).await.is_ok()
-}
-
-/// Drops whole days of bulk records that are too old or take too much space, and frees unused as-of states and
-/// snapshots. The same task also watches free disk space, so that two deletions never overlap.
-pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
-    let mut watch = Watch::new(drop_when_full);
-    let mut swept = Instant::now();
-    loop {
-        sleep(DISK_CHECK_INTERVAL).await;
-        let is_due = swept.elapsed() >= SWEEP_INTERVAL;
-        if is_due {
-            swept = Instant::now();
-        }
-        let shared = Arc::clone(&shared);
-        let mut next = watch.clone();
-        let done = tokio::task::spawn_blocking(move || {
-            let expired = if is_due {
-                shared.as_of.free_unused();
-                shared.snapshots.release();
-                crate::apply::retention::sweep(&shared)
-            } else {
-                Ok(())
-            };
-            (expired.and(next.look(&shared)), next)
-        });
-        let Ok((done, next)) = done.await else { continue };
-        watch = next;
-        if let (Err(error), true) = (done, is_due) {
-            tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");
-        }
-    }
 }

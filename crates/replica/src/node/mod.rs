@@ -7,6 +7,7 @@ pub(crate) mod health;
 pub mod in_memory;
 pub(crate) mod obstacles;
 pub mod offline;
+mod open;
 mod peer_requests;
 pub(crate) mod replica;
 pub(crate) mod shared;

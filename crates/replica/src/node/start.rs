@@ -10,7 +10,6 @@ use std::time::Duration;
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 use quartermaster_core::domain::cluster::InitCluster;
-use quartermaster_core::domain::state::FIRST_RULES;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -18,15 +17,15 @@ use super::background;
 use super::counters::Counters;
 use super::health::commits::{self, Commits};
 use super::health::handover;
-use super::obstacles::{self, PeerObstacles, addresses, busy};
+use super::obstacles::{self, PeerObstacles, busy};
+use super::open::{Opened, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared};
 use crate::apply::backup::Turns;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
-use crate::apply::journal::{Journal, Position};
+use crate::apply::journal::Journal;
 use crate::apply::maintenance::{self, Maintenance};
-use crate::apply::snapshot::{self, Snapshots};
-use crate::apply::state::{self, AppliedState};
+use crate::apply::snapshot::Snapshots;
 use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::bootstrap::{self, FirstCommand};
@@ -36,7 +35,7 @@ use crate::cluster::outages::Outages;
 use crate::cluster::peer_status::PeerStatuses;
 use crate::cluster::timing::Timing;
 use crate::ignore;
-use crate::log::{LogHandle, LogOptions, LogStore, SyncObserver};
+use crate::log::{LogHandle, LogStore, SyncObserver};
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::peers::{Local, Peers, Security, ServeOptions, Timeouts, log_went_back, serve};
 use crate::read::as_of::AsOf;
@@ -137,51 +136,6 @@ pub(crate) struct Running {
     ends: watch::Sender<bool>,
     serving: tokio::task::JoinHandle<()>,
     tasks: tokio::task::JoinSet<()>,
-}
-
-struct Opened {
-    log: LogStore,
-    db: StateDb,
-    applied_state: AppliedState,
-    position: Position,
-    replayed: u64,
-    first: Option<FirstCommand>,
-}
-
-/// Opens the databases and replays the journal up to its last flushed position. This function blocks.
-fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
-    let dirs = Dirs { root: options.dir.clone() };
-    history::check_no_conflict(&dirs)?;
-    addresses::recall_addresses(&options.dir);
-    let log = LogStore::open(
-        &dirs.log(),
-        &dirs.wal(),
-        LogOptions { is_wal_marked: options.is_upgraded, on_sync: options.on_sync.clone(), ..LogOptions::default() },
-    )?;
-    snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
-    let db = StateDb::open(&dirs.state())?;
-    let progress = |done, total| {
-        phase.send_replace(Phase::Replaying { done, total });
-    };
-    let (applied_state, position, replayed) = state::load(&db, progress).map_err(StartError::other)?;
-    let first = FirstCommand::read(&dirs, &options.cluster)?;
-    let held = &applied_state.ledger.state.cluster_id;
-    let expected = options.cluster.as_str();
-    if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {
-        return Err(StartError::Other(format!(
-            "the data in {} belongs to cluster {held}, not {expected}",
-            options.dir.display()
-        )));
-    }
-    if !held.is_empty() && applied_state.ledger.state.rules < FIRST_RULES {
-        return Err(StoreError::Unreleased { what: "journal", path: dirs.state() }.into());
-    }
-    Ok(Opened { log, db, applied_state, position, replayed, first })
-}
-
-/// Opens the databases on a blocking thread, because replaying the journal can take a while.
-async fn open_in_background(options: Options, phase: Arc<watch::Sender<Phase>>) -> Result<Opened, StartError> {
-    tokio::task::spawn_blocking(move || open(&options, &phase)).await.map_err(StartError::other)?
 }
 
 /// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
@@ -354,7 +308,7 @@ fn run(
     tasks.spawn(background::give_up_unreachable_leadership(Arc::clone(&shared), raft.clone()));
     tasks.spawn(background::purge(Arc::clone(&shared), raft.clone(), log.clone(), flush_policy.keep_log_bytes));
     tasks.spawn(crate::cluster::joint::finish(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(background::sweep(Arc::clone(&shared), flush_policy.drop_when_full));
+    tasks.spawn(crate::apply::sweep::run(Arc::clone(&shared), flush_policy.drop_when_full));
     tasks.spawn(maintenance::run(Arc::clone(&shared)));
     tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(history::stop_on_conflict(Arc::clone(&shared), raft.clone(), log.clone()));

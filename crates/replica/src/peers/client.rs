@@ -138,6 +138,7 @@ struct Inner {
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Changes whenever a heartbeat is due.
     heartbeats: watch::Sender<()>,
+    snapshots_cancelled: Notify,
     history: Arc<HistoryCheck>,
 }
 
@@ -210,6 +211,7 @@ impl Peers {
                 addresses,
                 peers: Mutex::default(),
                 heartbeats: watch::Sender::new(()),
+                snapshots_cancelled: Notify::new(),
                 history: Arc::default(),
             }),
         }
@@ -337,6 +339,17 @@ impl Peers {
         if let Some(peer) = self.get(node) {
             peer.awaits_commit.notify_one();
         }
+    }
+
+    /// Cancels the snapshots that are being sent, so that their hard links no longer keep deleted files on disk. The
+    /// transfers start again with a new snapshot.
+    pub fn cancel_snapshots(&self) {
+        self.inner.snapshots_cancelled.notify_waiters();
+    }
+
+    /// Waits for the next call of [`Peers::cancel_snapshots`].
+    pub(super) async fn snapshots_cancelled(&self) {
+        self.inner.snapshots_cancelled.notified().await;
     }
 
     /// Subscribes to calls of [`Peers::repeat_heartbeats`].

@@ -41,6 +41,9 @@ pub(crate) enum SendError {
     /// The peer rejected the snapshot.
     #[error("the peer rejected the snapshot: {0}")]
     Refused(String),
+    /// See [`Peers::cancel_snapshots`].
+    #[error("the transfer was cancelled to free disk space on the sender")]
+    Cancelled,
 }
 
 impl Peers {
@@ -69,6 +72,7 @@ impl Peers {
                     Ok(_) | Err(_) => error,
                 });
             }
+            () = self.snapshots_cancelled() => return Err(SendError::Cancelled),
             () = stalled(&progress) => return Err(LinkError::Slow("sending a snapshot").into()),
         };
         if let Some(last) = last.filter(|_| response.vote.leader_id <= vote.leader_id) {

@@ -18,6 +18,15 @@ pub struct Space {
     pub total: u64,
 }
 
+impl Space {
+    /// Returns the free space needed to write about this many bytes of tables while the node keeps running.
+    #[must_use]
+    pub fn needed_for(self, bytes: u64) -> u64 {
+        // The size is an estimate, so add 10%.
+        bytes.saturating_add(bytes / 10).saturating_add(SPARE_BYTES.min(self.total / 16))
+    }
+}
+
 impl StateDb {
     /// Measures the file system of the database.
     ///
@@ -41,14 +50,14 @@ impl StateDb {
 
     /// Returns the free space needed to merge these tables, which stay on disk until their rows have been rewritten.
     pub(super) fn room_to_merge(&self, tables: &Run, space: Space) -> u64 {
-        let whole = with_spare(tables.bytes, space);
+        let whole = space.needed_for(tables.bytes);
         if whole <= space.free || tables.retention == Retention::Audit {
             return whole;
         }
         // Dropped rows are not rewritten, so they need no space. This merge is what frees their space.
         let first = self.items(Retention::Bulk, tables.first, ReadOptions::default()).next();
         let first = first.map_or(u64::MAX, |item| item.ok().and_then(|(key, _)| self.seq_of(&key).ok()).unwrap_or(0));
-        with_spare(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)), space)
+        space.needed_for(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)))
     }
 
     /// Estimates, for each position, the space freed by dropping the bulk rows up to it. Rows that share a table with
@@ -64,18 +73,13 @@ impl StateDb {
             let shared = rest.first().filter(|run| run.first <= upto.saturating_add(1));
             let stays =
                 shared.map_or(0, |run| self.bytes_within(Retention::Bulk, upto + 1, run.last.saturating_add(1)));
-            if with_spare(stays, space) > space.free.saturating_add(at_once) {
+            if space.needed_for(stays) > space.free.saturating_add(at_once) {
                 return at_once;
             }
             whole.iter().chain(shared).map(|run| run.bytes).sum::<u64>().saturating_sub(stays)
         };
         Ok(positions.iter().map(freed).collect())
     }
-}
-
-/// Returns the free space needed to write a table of about this size, with 10% added because the size is an estimate.
-fn with_spare(bytes: u64, space: Space) -> u64 {
-    bytes + bytes / 10 + SPARE_BYTES.min(space.total / 16)
 }
 
 #[cfg(test)]
