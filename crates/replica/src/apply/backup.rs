@@ -1,7 +1,8 @@
 //! Creates the files of a backup by hard-linking the state database while the node runs.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quartermaster_core::domain::name::Hash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -12,13 +13,39 @@ use crate::types::remove_snapshot;
 
 /// Maximum number of concurrent backups. Each one keeps files on disk that the node would otherwise delete.
 const MAX_CONCURRENT_BACKUPS: usize = 1;
+/// Extension that the directory of a cancelled backup gets.
+const CANCELLED: &str = "cancelled";
 
 /// Limits the number of concurrent backups.
-pub(crate) struct Turns(Arc<Semaphore>);
+pub(crate) struct Turns {
+    permits: Arc<Semaphore>,
+    /// The directory of the latest backup, which no longer exists if that backup has ended.
+    latest: Mutex<Option<PathBuf>>,
+}
 
 impl Default for Turns {
     fn default() -> Turns {
-        Turns(Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)))
+        Turns { permits: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)), latest: Mutex::default() }
+    }
+}
+
+impl Turns {
+    /// Removes the files of the backup in progress without waiting for its reader, which fails at its next file.
+    pub(crate) fn cancel(&self) {
+        let Some(dir) = self.latest.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let cancelled = dir.with_extension(CANCELLED);
+        if fs::rename(&dir, &cancelled).is_err() {
+            return;
+        }
+        tracing::warn!("cancelled a backup because the disk is nearly full");
+
+        // One small file stays. A reader that is listing the directory right now then fails to open it under the old
+        // path, instead of signing an empty backup.
+        for file in fs::read_dir(&cancelled).into_iter().flatten().flatten() {
+            if file.file_name() != "CURRENT" {
+                crate::ignore(fs::remove_file(file.path()));
+            }
+        }
     }
 }
 
@@ -39,11 +66,18 @@ impl BackupFiles {
     pub fn dir(&self) -> &Path {
         &self.dir
     }
+
+    /// Returns true if the node has removed the files because it needed their space.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.dir.with_extension(CANCELLED).exists()
+    }
 }
 
 impl Drop for BackupFiles {
     fn drop(&mut self) {
         remove_snapshot(&self.dir);
+        remove_snapshot(&self.dir.with_extension(CANCELLED));
     }
 }
 
@@ -55,10 +89,11 @@ pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailabl
 }
 
 async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
-    let turn = Arc::clone(&shared.backups.0).try_acquire_owned().map_err(|_none| Unavailable::Busy)?;
+    let turn = Arc::clone(&shared.backups.permits).try_acquire_owned().map_err(|_none| Unavailable::Busy)?;
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
     let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("cannot create a backup: {error}"));
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
+    *shared.backups.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(dir.clone());
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
     let last = shared.journal.get(position.seq).map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;

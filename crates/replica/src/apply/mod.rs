@@ -6,6 +6,7 @@ pub(crate) mod flusher;
 mod forecast;
 pub(crate) mod journal;
 pub(crate) mod kept_checkpoints;
+pub(crate) mod last_resort;
 pub(crate) mod maintenance;
 pub(crate) mod retention;
 pub(crate) mod room;

@@ -5,23 +5,22 @@ use std::time::{Duration, Instant};
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::record::Record;
-use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::flusher::Order;
 use super::forecast::Growth;
 use super::journal::{Position, Unreadable, stored};
+use super::last_resort::{Disk, Goal, Kept, LastResort, Outcome};
 use super::{kept_checkpoints, retention};
 use crate::node::shared::Shared;
-use crate::store::{Retention, Space, StateDb, StoreError};
+use crate::store::{Ballast, Retention, StateDb, StoreError, bytes_held_by};
 use crate::types::FillsUp;
 
 /// Number of recent closed days that are never dropped early. Late reports are not accepted for older days, so the
 /// final totals of those days are already in audit records.
 const MIN_KEPT_DAYS: u32 = 4;
 const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
-/// Free space that a node needs for its log, flushes and merges. A small disk reserves an eighth of its size instead.
-const RESERVE_BYTES: u64 = 512 << 20;
 /// Interval between forecasts.
 const FORECAST_INTERVAL: Duration = Duration::from_secs(15);
 /// The windows, in closed days, over which growth is measured. The highest rate is used, so that a quiet day does not
@@ -29,46 +28,31 @@ const FORECAST_INTERVAL: Duration = Duration::from_secs(15);
 const MEASURED_DAYS: [usize; 2] = [1, 7];
 /// Minimum period over which growth is averaged, so that a new cluster's initial writes are not mistaken for a trend.
 const MIN_MEASURED_MS: u64 = 10 * 60_000;
-/// Time to wait before dropping more days if the last drop did not free enough space, for example because file system
-/// snapshots still hold the deleted files.
-const DROP_PAUSE: Duration = Duration::from_secs(3_600);
 /// Interval at which an unchanged warning is repeated.
 const REMINDER: Duration = Duration::from_secs(24 * 3_600);
 const HOUR_MS: u64 = 3_600_000;
 
 /// Values copied out of the state, so that no reference to the state is held during disk I/O.
-struct Now {
+pub(crate) struct Now {
     time: Moment,
-    calendar: Calendar,
-    rules: u32,
-    settings: Settings,
-    position: Position,
+    pub(super) calendar: Calendar,
+    pub(super) rules: u32,
+    pub(super) settings: Settings,
+    pub(super) position: Position,
 }
 
-/// Explains why no records are dropped even though the disk is nearly full.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-enum Kept {
-    #[error("drop_when_full is off")]
-    TurnedOff,
-    #[error("dropping records requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
-    OldRules,
-    #[error("dropping all but the last four days would not free enough space")]
-    NotEnough,
-    #[error("a backup or snapshot in progress is still using the files")]
-    Linked,
-    #[error("dropping records did not free enough space last time")]
-    NotFreed,
-    #[error("a checkpoint must be written first")]
-    NoCheckpoint,
+impl Now {
+    pub(crate) fn new(state: &State, position: Position) -> Now {
+        let settings = Settings::clone(&state.settings);
+        Now { time: state.now, calendar: state.calendar, rules: state.rules, settings, position }
+    }
 }
 
 /// Watches one node's disk.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Watch {
-    drop_when_full: bool,
+    last_resort: LastResort,
     forecast_at: Option<Instant>,
-    /// The time of the last drop, unless the reserve has been restored since.
-    dropped_at: Option<Instant>,
     /// The time of the last forecast warning, and the number of remaining days that it reported.
     warned: Option<(Instant, u32)>,
     /// The most recently logged reason for not dropping records while the disk is nearly full.
@@ -78,7 +62,7 @@ pub(crate) struct Watch {
 impl Watch {
     /// Creates a watcher that drops days only if `drop_when_full` is true.
     pub(crate) fn new(drop_when_full: bool) -> Watch {
-        Watch { drop_when_full, ..Watch::default() }
+        Watch { last_resort: LastResort::new(drop_when_full), ..Watch::default() }
     }
 
     /// Checks the free space, drops days if the disk is nearly full, and updates the forecast if it is due. This
@@ -87,34 +71,20 @@ impl Watch {
     /// # Errors
     /// Fails on an I/O error.
     pub(crate) fn look(&mut self, shared: &Shared) -> Result<(), Unreadable> {
-        let now = {
-            let published = shared.published.newest();
-            let state = &published.state;
-            let position = shared.journal.position();
-            let calendar = state.calendar;
-            let settings = Settings::clone(&state.settings);
-            Now { time: state.now, calendar, rules: state.rules, settings, position }
-        };
-        let (space, reserve) =
-            shared.journal.with_db(|db| db.space().and_then(|space| Ok((space, reserve(db, space)?))))?;
-        if space.free >= reserve {
-            (self.dropped_at, self.kept) = (None, None);
-        } else if let Some(why) = self.make_room(shared, &now, reserve)?
-            && self.kept.replace(why) != Some(why)
-        {
-            tracing::warn!(free_bytes = space.free, %why, "the disk is nearly full, but no usage records can be dropped");
-            if why == Kept::NoCheckpoint {
-                shared.flusher.order(Order::Checkpoint);
-            }
-        }
+        let now = Now::new(&shared.published.newest().state, shared.journal.position());
+        let ballast = Ballast::of(&shared.dirs.root);
+        self.make_room(shared, &ballast, &now)?;
+        ballast.fill();
+
         if self.forecast_at.is_none_or(|at| at.elapsed() >= FORECAST_INTERVAL) {
             self.forecast_at = Some(Instant::now());
-            let may_drop = self.may_drop(now.rules).is_ok();
+            let may_drop = self.last_resort.may_drop(now.rules).is_ok();
             let fills_up = shared.journal.with_db(|db| {
                 // Count dropped rows that are waiting for a merge as free space.
-                let space = db.space()?;
-                let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], space)?.into_iter().sum();
-                let free = space.free.saturating_add(freed);
+                let disk = Disk::measure(db, &ballast)?;
+                let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], disk.space)?.into_iter().sum();
+                let free = disk.space.free.saturating_add(freed);
+                let reserve = disk.bytes_for(Goal::Reserve);
                 Ok(forecast(&growth(db, &now)?, &now.settings, free, may_drop.then_some(reserve)))
             })?;
             shared.maintenance.findings().room.fills_up = fills_up;
@@ -126,52 +96,42 @@ impl Watch {
         Ok(())
     }
 
-    /// Allows early drops only under rules version 8. Under earlier rules, a downgrade is still possible, and older
-    /// versions expect the full retention period.
-    fn may_drop(&self, rules: u32) -> Result<(), Kept> {
-        match (self.drop_when_full, rules.drops_usage_when_full()) {
-            (false, _) => Err(Kept::TurnedOff),
-            (true, false) => Err(Kept::OldRules),
-            (true, true) => Ok(()),
+    /// Frees space if the disk is nearly full, or logs why that is not possible.
+    fn make_room(&mut self, shared: &Shared, ballast: &Ballast, now: &Now) -> Result<(), Unreadable> {
+        let measure = || shared.journal.with_db(|db| Disk::measure(db, ballast));
+        let mut disk = measure()?;
+        let mut outgoing = 0;
+        if !disk.has(Goal::Reserve) {
+            shared.snapshots.release();
+            outgoing = bytes_held_by(&shared.dirs.snapshots());
+            let incoming = bytes_held_by(&shared.dirs.received());
+            // Measure again, or the space of a transfer that has just ended would be missing from both numbers.
+            disk = measure()?;
+            disk.temporary = outgoing + incoming;
         }
-    }
 
-    /// Drops the fewest days needed to regain the reserved free space. If nothing can be dropped, returns the reason.
-    fn make_room(&mut self, shared: &Shared, now: &Now, reserve: u64) -> Result<Option<Kept>, Unreadable> {
-        shared.snapshots.release();
-        if let Err(why) = self.may_drop(now.rules) {
-            return Ok(Some(why));
+        let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, now, disk))?;
+        // Hard links keep deleted files on disk. A transfer that holds little may continue, because it would otherwise
+        // never finish on a disk that is always nearly full.
+        if outcome == Outcome::Dropped || outgoing > disk.space.free / 2 {
+            shared.snapshots.release();
+            shared.peers.cancel_snapshots();
+            shared.backups.cancel();
+            self.forecast_at = None;
         }
-        if std::fs::read_dir(shared.dirs.snapshots()).is_ok_and(|mut links| links.next().is_some()) {
-            return Ok(Some(Kept::Linked));
+
+        let Outcome::Kept(why) = outcome else {
+            self.kept = None;
+            return Ok(());
+        };
+        if self.kept.replace(why) != Some(why) {
+            let free_bytes = disk.space.free;
+            tracing::warn!(free_bytes, %why, "the disk is nearly full, but no usage records can be dropped");
+            if why == Kept::NoCheckpoint {
+                shared.flusher.order(Order::Checkpoint);
+            }
         }
-        shared.journal.with_db(|db| {
-            let dropped = retention::dropped(db)?;
-            let space = db.space()?;
-            let days = droppable(&now.position.days, now.calendar.today, dropped);
-            // Prefer to drop nothing: a merge may be about to free the space of an earlier drop.
-            let ends: Vec<u64> = std::iter::once(dropped).chain(days.iter().map(|(_, end)| *end)).collect();
-            let checkpoints = kept_checkpoints::older(db)?;
-            let before =
-                |end: u64| checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum::<u64>();
-            let freed = db.freed_by_dropping(&ends, space)?;
-            let free: Vec<u64> = ends.iter().zip(freed).map(|(end, freed)| space.free + freed + before(*end)).collect();
-            let Some(count) = days_to_drop(&free, reserve) else { return Ok(Some(Kept::NotEnough)) };
-            let Some(&(last_day, upto)) = days[..count].last() else { return Ok(None) };
-            if self.dropped_at.is_some_and(|at| at.elapsed() < DROP_PAUSE) {
-                return Ok(Some(Kept::NotFreed));
-            }
-            if !retention::drop_upto(db, upto, &now.position, &now.settings, retention::Cause::NoRoom)? {
-                return Ok(Some(Kept::NoCheckpoint));
-            }
-            (self.dropped_at, self.forecast_at) = (Some(Instant::now()), None);
-            tracing::warn!(
-                days = count, %last_day, free_bytes = space.free,
-                "the disk is nearly full, so the oldest usage records were dropped early; daily totals and all audit \
-                     records are kept. Enlarge the disk or lower the retention"
-            );
-            Ok(None)
-        })
+        Ok(())
     }
 
     fn warn(&mut self, fills_up: FillsUp) {
@@ -190,28 +150,12 @@ impl Watch {
     }
 }
 
-/// Returns the space that must stay free: [`RESERVE_BYTES`] plus the next checkpoint, which is written before an older
-/// one is removed.
-fn reserve(db: &StateDb, space: Space) -> Result<u64, StoreError> {
-    let checkpoint = db.newest_checkpoint()?.and_then(|newest| newest.bytes().ok()).unwrap_or(0);
-    Ok(RESERVE_BYTES.min(space.total / 8) + checkpoint)
-}
-
 /// Returns the days that may be dropped early, with their end positions. Recent days are protected both by count and by
 /// date, so that neither a wrong clock nor an outage reduces the number of protected days.
 pub(super) fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     let kept = &days[days.partition_point(|(_, end)| *end <= dropped)..];
     let older = &kept[..kept.len().saturating_sub(MIN_KEPT_DAYS as usize)];
     &older[..older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS)).map_or(0, |last| last + 1)]
-}
-
-/// Returns the number of days to drop, or `None` if dropping days cannot restore the reserve. `free[n]` is the free
-/// space after dropping `n` days. The target is 25% above the reserve, because the sizes are estimates and the journal
-/// keeps growing.
-fn days_to_drop(free: &[u64], reserve: u64) -> Option<usize> {
-    let first = free.iter().position(|free| *free >= reserve)?;
-    let ample = free.iter().position(|free| *free >= reserve + reserve / 4);
-    Some(if first == 0 { 0 } else { ample.unwrap_or(free.len() - 1) })
 }
 
 /// Forecasts when the disk will be full. If `reserve` is given, old days will be dropped to keep that much space free,
@@ -262,8 +206,6 @@ fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_core::domain::state::{RULES_7, RULES_8};
-
     use super::*;
 
     #[test]
@@ -273,21 +215,6 @@ mod tests {
         let found: [Vec<u32>; 5] =
             [(20, 0), (20, 1_300), (20, 1_500), (90_000, 1_300), (16, 0)].map(|(a, b)| numbers(a, b));
         assert_eq!(found, [vec![10, 11, 12, 13, 14, 15], vec![14, 15], vec![], vec![14, 15], vec![10, 11]]);
-    }
-
-    #[test]
-    fn the_fewest_days_that_restore_the_reserve_are_dropped() {
-        assert_eq!(days_to_drop(&[90, 110, 130, 150], 100), Some(2));
-        assert_eq!(days_to_drop(&[90, 95, 105], 100), Some(2));
-        assert_eq!(days_to_drop(&[10, 50, 99], 100), None);
-        assert_eq!(days_to_drop(&[100, 200], 100), Some(0), "what was dropped before is enough");
-    }
-
-    #[test]
-    fn dropping_needs_the_setting_and_rules_8() {
-        assert_eq!(Watch::new(true).may_drop(RULES_8), Ok(()));
-        assert_eq!(Watch::new(true).may_drop(RULES_7), Err(Kept::OldRules));
-        assert_eq!(Watch::new(false).may_drop(RULES_8), Err(Kept::TurnedOff));
     }
 
     #[test]

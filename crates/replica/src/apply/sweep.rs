@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 
 use super::room::Watch;
@@ -37,7 +38,12 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
             };
             (expired.and(next.look(&shared)), next)
         });
-        let Ok((done, next)) = done.await else { continue };
+        let (done, next) = match done.await.map_err(JoinError::try_into_panic) {
+            Ok(result) => result,
+            // The node must not keep running without watching its disk.
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            Err(Err(_cancelled)) => continue,
+        };
         watch = next;
         if let (Err(error), true) = (done, is_due) {
             tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");

@@ -9,13 +9,14 @@ use super::obstacles::addresses;
 use super::shared::Dirs;
 use super::start::{Options, StartError};
 use crate::apply::journal::Position;
-use crate::apply::snapshot;
+use crate::apply::room::Now;
 use crate::apply::state::{self, AppliedState};
+use crate::apply::{last_resort, snapshot};
 use crate::cluster::bootstrap::FirstCommand;
 use crate::cluster::history;
 use crate::log::{LogOptions, LogStore};
-use crate::store::{StateDb, StoreError};
-use crate::types::Phase;
+use crate::store::{Ballast, StateDb, StoreError, Wal};
+use crate::types::{Phase, remove_snapshot};
 
 /// The data of a node, as it was found on disk.
 pub(super) struct Opened {
@@ -32,13 +33,10 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     let dirs = Dirs { root: options.dir.clone() };
     history::check_no_conflict(&dirs)?;
     addresses::recall_addresses(&options.dir);
-    let log = LogStore::open(
-        &dirs.log(),
-        &dirs.wal(),
-        LogOptions { is_wal_marked: options.is_upgraded, on_sync: options.on_sync.clone(), ..LogOptions::default() },
-    )?;
-    snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
-    let db = StateDb::open(&dirs.state())?;
+
+    remove_leftovers(&dirs)?;
+    let ballast = Ballast::of(&dirs.root);
+    let db = ballast.lend(|| StateDb::open(&dirs.state()))?;
     let progress = |done, total| {
         phase.send_replace(Phase::Replaying { done, total });
     };
@@ -55,7 +53,27 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     if !held.is_empty() && applied_state.ledger.state.rules < FIRST_RULES {
         return Err(StoreError::Unreleased { what: "journal", path: dirs.state() }.into());
     }
+
+    let now = Now::new(&applied_state.ledger.state, position.clone());
+    if let Err(error) = last_resort::before_start(&db, &ballast, &now, options.flush_policy.drop_when_full) {
+        tracing::warn!(%error, "cannot free disk space before starting");
+    }
+
+    let log = LogStore::open(
+        &dirs.log(),
+        &dirs.wal(),
+        LogOptions { is_wal_marked: options.is_upgraded, on_sync: options.on_sync.clone(), ..LogOptions::default() },
+    )?;
+    snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
     Ok(Opened { log, db, applied_state, position, replayed, first })
+}
+
+/// Removes the temporary files of an earlier run. This comes first, because the disk may be full.
+fn remove_leftovers(dirs: &Dirs) -> Result<(), StoreError> {
+    remove_snapshot(&dirs.snapshots());
+    remove_snapshot(&dirs.received());
+    StateDb::remove_leftovers(&dirs.state())?;
+    Wal::remove_leftovers(&dirs.wal())
 }
 
 /// Opens the databases on a blocking thread, because replaying the journal can take a while.

@@ -90,6 +90,15 @@ impl Checksums {
     }
 }
 
+/// Removes the hard-linked copy of the database in `dir`, if there is one.
+pub(super) fn remove_copy(dir: &Path) -> Result<(), StoreError> {
+    let copy = dir.with_added_extension(COPY_EXTENSION);
+    match fs::remove_dir_all(&copy) {
+        Err(error) if error.kind() != NotFound => Err(StoreError::system(WHAT, &copy, "check", &error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 impl StateDb {
     /// Verifies all files of a database that is not open, such as a snapshot.
     ///
@@ -147,17 +156,13 @@ impl StateDb {
     ) -> Result<T, StoreError> {
         let _checking = self.checking.lock().unwrap_or_else(PoisonError::into_inner);
         let copy = self.dir().with_added_extension(COPY_EXTENSION);
-        let remove_copy = || match fs::remove_dir_all(&copy) {
-            Err(error) if error.kind() != NotFound => Err(StoreError::system(WHAT, &copy, "check", &error)),
-            Ok(()) | Err(_) => Ok(()),
-        };
-        // Remove any copy that a crash left behind.
-        remove_copy()?;
+        // Remove any copy that an earlier failure left behind.
+        remove_copy(self.dir())?;
         Links::new(&self.db)
             .and_then(|links| links.create_checkpoint_with_log_size(&copy, NEVER_FLUSH))
             .map_err(|error| self.error("check", &error))?;
         let done = Checksums::open(&copy).and_then(|checksums| work(&checksums));
-        remove_copy().and(done)
+        remove_copy(self.dir()).and(done)
     }
 
     /// Returns true if these tables can be read. A failure may also be caused by a later table that RocksDB accesses

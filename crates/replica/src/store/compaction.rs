@@ -59,6 +59,23 @@ impl StateDb {
         skipped.map_or(Ok(false), Err)
     }
 
+    /// Merges only the tables that still contain dropped rows, provided that they are intact and there is room.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub(crate) fn free_dropped(&self, space: Space) -> Result<(), StoreError> {
+        let _no_rows_are_dropped = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
+        // The table of a deletion overlaps all tables with dropped rows, and those are the oldest.
+        let Some(oldest) = bulk.first().filter(|run| run.files.len() > 1) else { return Ok(()) };
+        if self.room_to_merge(oldest, space) <= space.free
+            && self.with_checksums(|checksums| self.is_intact(checksums, oldest))?
+        {
+            self.merge(oldest)?;
+        }
+        Ok(())
+    }
+
     fn merge(&self, tables: &Run) -> Result<(), StoreError> {
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);

@@ -7,6 +7,7 @@
 //! - The `log` database (`LogDb`) holds older entries and a few named values, such as the vote.
 //! - The `state` database (`StateDb`) is written after the other two, and only a flush makes it durable.
 
+mod ballast;
 mod checkpoint;
 mod checksums;
 mod compaction;
@@ -18,6 +19,7 @@ mod read;
 mod record_block;
 mod replacement;
 mod room;
+mod snapshot_space;
 pub(crate) mod state_db;
 mod tables;
 mod tuning;
@@ -26,10 +28,12 @@ mod wal;
 #[cfg(test)]
 pub(crate) mod slow_disk;
 
+pub(crate) use ballast::Ballast;
 pub use checksums::{Damage, Scrubbed};
 pub use error::{REPLACE, StoreError};
 pub use log_db::{LogBatch, LogDb};
 pub use room::Space;
+pub(crate) use snapshot_space::bytes_held_by;
 pub use state_db::{Checkpoint, CheckpointChunks, CheckpointWriter, Retention, Row, StateDb, StoredRow};
 pub use tuning::Sizes;
 pub use wal::{Shape, Wal};

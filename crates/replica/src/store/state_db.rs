@@ -14,7 +14,7 @@ use rocksdb::{
 };
 
 pub use super::checkpoint::{Checkpoint, CheckpointChunks, CheckpointWriter};
-use super::checksums::Damage;
+use super::checksums::{self, Damage};
 use super::error::StoreError;
 use super::record_block::{self, RecordBlock};
 use super::replacement;
@@ -137,6 +137,15 @@ impl StateDb {
         }
         Checkpoint::clear_unfinished(dir)?;
         Ok(db)
+    }
+
+    /// Removes the temporary files that a crash left behind, which needs no free space. The database must be closed.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be removed.
+    pub(crate) fn remove_leftovers(dir: &Path) -> Result<(), StoreError> {
+        checksums::remove_copy(dir)?;
+        Checkpoint::clear_unfinished(dir)
     }
 
     /// Opens an existing database read-only. This changes nothing on disk, even after a crash.

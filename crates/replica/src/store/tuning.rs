@@ -73,7 +73,9 @@ fn common(create: bool) -> Options {
     options.set_keep_log_file_num(TEXT_LOGS);
     options.set_max_manifest_file_size(MANIFEST_BYTES);
     options.set_log_level(LogLevel::Warn);
-    options
+    // RocksDB would preallocate over 20 MB when it opens the log, and as much as a merge reads even if most of that is
+    // dropped. Either could fill the disk. The rocksdb crate has no setter for this option.
+    options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
 }
 
 /// Options of the `log` database. A damaged record in RocksDB's write-ahead log is an error. A truncated tail is
@@ -95,9 +97,7 @@ pub(super) fn state(create: bool) -> Options {
     options.create_missing_column_families(true);
     // With compression, a report takes 22 bytes instead of 67, at a cost of 2% of CPU time.
     options.set_compression_type(DBCompressionType::Lz4);
-    // RocksDB would preallocate as much as a merge reads, even if most of that is dropped, and so could briefly fill
-    // the disk. The rocksdb crate has no setter for this option.
-    options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
+    options
 }
 
 /// Options of the column families that hold rows. They are only compacted by [`super::StateDb::compact`].

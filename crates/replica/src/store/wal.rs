@@ -39,8 +39,11 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 use super::error::StoreError;
+use super::room::Space;
 
 const WHAT: &str = "write-ahead log";
+/// Extension of the copy that [`Wal::marked`] writes.
+const COPY_EXTENSION: &str = "new";
 /// The magic bytes at the start of each record.
 type Mark = [u8; 8];
 /// The mark that version 0.1 reads.
@@ -149,6 +152,8 @@ impl Wal {
     /// Gives the file a random mark if it still has the original one, by copying the live records to a new file that
     /// replaces it. Version 0.1 cannot read the result. Call this before the file is [replayed](Wal::replay).
     ///
+    /// If the disk has no room for the copy, the file keeps its mark until a later start.
+    ///
     /// # Errors
     /// Fails if a file cannot be read or written. The old file is then unchanged.
     pub fn marked(self) -> Result<Self, StoreError> {
@@ -156,12 +161,16 @@ impl Wal {
             return Ok(self);
         }
         let old = self.path.as_path();
-        let path = self.path.with_extension("new");
+        let path = self.path.with_extension(COPY_EXTENSION);
         let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
-        match fs::remove_file(&path) {
-            Err(gone) if gone.kind() == io::ErrorKind::NotFound => {}
-            removed => removed.map_err(error("replace"))?,
+        Wal::remove_leftovers(old)?;
+
+        let space = Space::of(&self.file).map_err(error("measure the free space for"))?;
+        if space.needed_for(self.live.iter().map(|segment| segment.used as u64).sum()) > space.free {
+            tracing::warn!("not enough disk space to convert the write-ahead log; will retry at the next start");
+            return Ok(self);
         }
+
         let mut mark = FIRST_MARK;
         rand::fill(&mut mark).map_err(|failed| error("replace")(io::Error::other(failed)))?;
         let mut copy = Self::empty(&path, self.shape, mark)?;
@@ -182,6 +191,17 @@ impl Wal {
         old.clone_into(&mut copy.path);
         copy.sync_new()?;
         Ok(copy)
+    }
+
+    /// Removes the copy that an interrupted call of [`Wal::marked`] left next to the file at `path`.
+    ///
+    /// # Errors
+    /// Fails if the copy cannot be removed.
+    pub(crate) fn remove_leftovers(path: &Path) -> Result<(), StoreError> {
+        match fs::remove_file(path.with_extension(COPY_EXTENSION)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(|error| StoreError::system(WHAT, path, "clean up", &error)),
+        }
     }
 
     /// Opens an existing file. No segment can be released before the file is [replayed](Wal::replay).

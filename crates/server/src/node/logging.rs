@@ -113,6 +113,8 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
     let filter =
         EnvFilter::try_new(&directives).map_err(|source| NodeError::LogFilter { filter: filter.to_owned(), source })?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
+    // Reporting a failed write would panic, because the report goes to the same file, which may be on a full disk.
+    let lines = lines.log_internal_errors(false);
     let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
     let text = match format {
         LogFormat::Text => true,
