@@ -1,7 +1,8 @@
 //! `backup`: saves the cluster's entire state to a single file, and verifies backup files.
 
+use std::cell::Cell;
 use std::fs;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +11,7 @@ use quartermaster_api::backup::{self, BackupError, Contents, Head};
 use quartermaster_client::Request;
 use quartermaster_client::types::SavedBackup;
 use quartermaster_core::domain::state::State;
+use quartermaster_server::room::{Keep, is_check_due};
 use serde_json::{Value, json};
 
 use super::download::Part;
@@ -96,7 +98,9 @@ impl Save {
         let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
         let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
         let download = client.download(request.waiting(TIMEOUT)).await?;
-        let bytes = part.fill(download.number("quartermaster-backup-bytes"), download).await?;
+        let expected = download.number("quartermaster-backup-bytes");
+        part.check_room_for_backup(expected.unwrap_or(0))?;
+        let bytes = part.fill(expected, download).await?;
         let head = verify(&part.path, file, authority).await?;
         part.keep()?;
         let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
@@ -169,7 +173,7 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<H
         let check = |within: &Path, opened| {
             let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
             let dir = work.path.join("state");
-            let contents = unpack(opened, &dir, authority.as_deref())?;
+            let contents = unpack(opened, &dir, authority.as_deref(), Keep::ReserveAndCheckpoint)?;
             load(&dir, &contents.head)?;
             if contents.is_exact { Ok(contents.head) } else { Err(BackupError::Changed(NOT_EXACT.to_owned())) }
         };
@@ -198,13 +202,37 @@ pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
     loaded
 }
 
-/// Unpacks a backup with a progress bar.
-pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, BackupError> {
+/// Unpacks a backup with a progress bar. Stops as soon as the rest would not leave enough space free.
+pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>, keep: Keep) -> Result<Contents, BackupError> {
+    let disk = fs::File::open(files::parent(to)).map_err(BackupError::Write)?;
     let bar = print::bar(u64::MAX, "unpacking");
-    let contents = backup::unpack(BufReader::new(file), to, authority, |done, all| {
+    let is_stopped = Cell::new(false);
+    let mut room = Ok(());
+    let mut written = 0;
+
+    // The file may be a pipe, so its size is only known once unpacking has begun.
+    let input = BufReader::new(Stoppable { file, is_stopped: &is_stopped });
+    let contents = backup::unpack(input, to, authority, |done, all| {
+        if room.is_ok() && is_check_due(written, done - written) {
+            room = keep.check(&disk, all - done);
+            is_stopped.set(room.is_err());
+        }
+        written = done;
         bar.set_length(all);
         bar.set_position(done);
     });
     bar.finish_and_clear();
-    contents
+    room.map_err(BackupError::Write).and(contents)
+}
+
+/// A file that can be made to end early.
+struct Stoppable<'a> {
+    file: fs::File,
+    is_stopped: &'a Cell<bool>,
+}
+
+impl Read for Stoppable<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.is_stopped.get() { Ok(0) } else { self.file.read(buffer) }
+    }
 }

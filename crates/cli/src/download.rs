@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quartermaster_client::Download;
 use quartermaster_replica::durable;
+use quartermaster_server::room::{self, CheckedWriter, Keep};
 
 use super::files::cannot_write;
 use super::{Failure, files, print};
@@ -35,12 +36,21 @@ impl Part {
         Ok(Part { path, name: name.to_owned(), file })
     }
 
+    /// Checks that there is room to save and verify a backup of this size.
+    pub(super) fn check_room_for_backup(&self, bytes: u64) -> Result<(), Failure> {
+        room::check_backup(&self.file, bytes, &std::env::temp_dir()).map_err(|error| cannot_write(&self.name, &error))
+    }
+
     /// Writes a download of about `expected` bytes to the file, and returns its actual size.
     pub(super) async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
-        let (bar, mut bytes) = (print::bar(expected.unwrap_or(u64::MAX), "saving"), 0);
         let failed = |error| cannot_write(&self.name, &error);
+        Keep::ReserveAndCheckpoint.check(&self.file, expected.unwrap_or(0)).map_err(failed)?;
+
+        let bar = print::bar(expected.unwrap_or(u64::MAX), "saving");
+        let mut writer = CheckedWriter::new(&self.file);
+        let mut bytes = 0;
         while let Some(chunk) = download.next().await? {
-            self.file.write_all(&chunk).map_err(failed)?;
+            writer.write_all(&chunk).map_err(failed)?;
             bytes += chunk.len() as u64;
             bar.set_position(bytes);
         }

@@ -1,15 +1,18 @@
 //! Writes command output as borderless tables, as the API's JSON, or as CSV.
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quartermaster_client::types::Page;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::native::rfc3339;
+use quartermaster_server::room;
 use quartermaster_types::duration;
 use quartermaster_types::quantity;
 use quartermaster_types::text::{controls_terminal, escape_controls};
+use rustix::fs::{FileType, fstat};
 use serde_json::Value;
 
 use super::csv::csv;
@@ -102,7 +105,7 @@ impl Output {
 
     fn write(self, text: &str) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
-        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        match check_room(text.len() as u64).and_then(|()| out.write_all(text.as_bytes())).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::broken_pipe()),
             Err(error) => Err(Failure::failed(format!("cannot write to standard output: {error}"))),
@@ -164,6 +167,15 @@ impl Output {
     pub(super) fn say(self, message: &str) {
         say(message);
     }
+}
+
+/// Checks that there is room for more output, if standard output is redirected to a file.
+fn check_room(bytes: u64) -> std::io::Result<()> {
+    static WRITTEN: AtomicU64 = AtomicU64::new(0);
+
+    let out = std::io::stdout();
+    let checked = room::check_write(&out, WRITTEN.fetch_add(bytes, Ordering::Relaxed), bytes);
+    if checked.is_err() && FileType::from_raw_mode(fstat(&out)?.st_mode).is_file() { checked } else { Ok(()) }
 }
 
 /// Prints a message on standard error. Write errors are ignored, because the command has already taken effect.

@@ -11,6 +11,7 @@ use quartermaster_api::audit::report::{self, Verified};
 use quartermaster_client::Request;
 use quartermaster_core::codec::sha256::Hashing;
 use quartermaster_core::domain::name::hex;
+use quartermaster_server::room::CheckedWriter;
 use serde_json::json;
 
 use super::download::Part;
@@ -136,12 +137,12 @@ fn open(path: &Path) -> Result<File, Failure> {
     };
     let temporary = std::env::temp_dir().join(format!("quartermaster-{}", uuid::Uuid::new_v4()));
     let mut copy = || -> io::Result<File> {
-        let mut file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
+        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
         fs::remove_file(&temporary)?;
         let mut start = Vec::new();
         (&mut pipe).take(report::SIGNED.len() as u64).read_to_end(&mut start)?;
         if start == report::SIGNED.as_bytes() {
-            io::copy(&mut start.chain(&mut pipe), &mut file)?;
+            io::copy(&mut start.chain(&mut pipe), &mut CheckedWriter::new(&file))?;
         }
         Ok(file)
     };

@@ -11,6 +11,7 @@ use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_replica::identity::ClusterCa;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node::{self, Member};
+use quartermaster_server::room::Keep;
 use quartermaster_server::setup::{
     EmptyDir, IssuedHosts, NodeRef, certificate_hosts, certify, check_name, check_peer, with_loopback, write_node,
 };
@@ -114,7 +115,8 @@ impl Restore {
         let dir = &self.data_dir;
         let invalid = |error| backup::invalid(&self.file, error);
         let state_dir = dir.join("state");
-        let Contents { head, signer, is_exact } = backup::unpack(file, &state_dir, Some(trusted)).map_err(invalid)?;
+        let Contents { head, signer, is_exact } =
+            backup::unpack(file, &state_dir, Some(trusted), Keep::Reserve).map_err(invalid)?;
         if signer.is_none_or(|node| !authority.is_of(&node.cluster)) {
             let cluster = &head.cluster;
             return Err(Failure::refused("the CA in --operator-dir does not belong to the backup's cluster")

@@ -20,9 +20,11 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::durable;
-use quartermaster_replica::identity::CurrentSigner;
-use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
+use quartermaster_replica::identity::{CurrentSigner, Signer};
+use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable};
 use tokio::time::{Instant, sleep};
+
+use crate::room::{self, CheckedWriter, KEEP_FREE_VARIABLE};
 
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -149,9 +151,7 @@ impl Backups {
             remove_old(&this.folder, &prefix, keep)?;
             let part = path.with_extension("part");
             let save = || {
-                let mut to = BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?);
-                write(&head, files.dir(), &signer, &mut to)?;
-                to.get_ref().sync_all()?;
+                write_part(&head, &files, &signer, &part)?;
                 drop(files);
                 check(&part, &this.ca)?;
                 durable::rename(&part, &path)
@@ -194,12 +194,32 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     Some(due.plus_ms(TURN_MS * turn.max(is_last) as u64))
 }
 
+/// Writes a backup to the new file `path`, if there is room for it and for its verification.
+fn write_part(head: &Head, files: &BackupFiles, signer: &Signer, path: &Path) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let bytes = fs::read_dir(files.dir())?.map(|entry| Ok(entry?.metadata()?.len())).sum::<io::Result<u64>>()?;
+    room::check_backup(&file, bytes, &temporary_dir(path))?;
+
+    let written = write(head, files.dir(), signer, BufWriter::new(CheckedWriter::new(&file)));
+    if written.is_err() && files.is_cancelled() {
+        return Err(io::Error::other("the backup was cancelled because the node's disk is nearly full"));
+    }
+    written?;
+    file.sync_all()
+}
+
+/// Returns the directory in which a backup is verified if it does not fit next to its file. This is not /tmp unless
+/// TMPDIR points to it: it may be in memory, or on the same disk as the node's data.
+fn temporary_dir(file: &Path) -> PathBuf {
+    std::env::var_os("TMPDIR").map_or_else(|| file.with_file_name(""), PathBuf::from)
+}
+
 /// Verifies a backup in a child process, so that the memory for the second copy of the state is freed afterwards.
 fn check(file: &Path, ca: &Path) -> io::Result<()> {
     let mut verify = Process::new(std::env::current_exe()?);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
-    // Avoid /tmp unless TMPDIR points to it: it may be in memory, or on the same disk as the node's data.
-    verify.env("TMPDIR", std::env::var_os("TMPDIR").unwrap_or_else(|| file.with_file_name("").into()));
+    verify.env("TMPDIR", temporary_dir(file));
+    verify.envs(std::env::var_os(KEEP_FREE_VARIABLE).map(|size| (KEEP_FREE_VARIABLE, size)));
     let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
     if done.status.success() {
         return Ok(());
@@ -242,7 +262,7 @@ fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
 mod tests {
     use quartermaster_core::domain::cluster::backup::Backups;
     use quartermaster_core::domain::state::RULES_6;
-    use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Signer};
+    use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
 
     use super::*;
 

@@ -21,7 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/api/src/health", &[]),
     ("crates/server/src/config", &[]),
     ("crates/server/src/http", &["config"]),
-    ("crates/server/src/node", &["config", "http"]),
+    ("crates/server/src/node", &["config", "http", "room"]),
 ];
 
 const DIALECTS: [&str; 6] = ["native", "splunk", "elastic", "redis", "immuta", "nuix"];
