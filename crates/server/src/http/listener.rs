@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use tower_service::Service as _;
@@ -52,7 +52,8 @@ const IDLE_FACTOR: u32 = 12;
 pub struct Listener {
     /// The bound address.
     pub address: SocketAddr,
-    task: tokio::task::JoinHandle<()>,
+    /// The accept loop, unless its failure has been reported.
+    task: Option<JoinHandle<()>>,
     stop: watch::Sender<bool>,
 }
 
@@ -74,15 +75,26 @@ impl Listener {
         let (stop, stopping) = watch::channel(false);
         // Batching only helps if all connections share one thread; otherwise each connection sends its own responses.
         let batcher = state.context.offload.is_some().then(Arc::default);
-        let task = runtime.spawn(accept(Accepting { state, serves, tls, stopping, batcher }, listener));
-        Ok(Listener { address, task, stop })
+        let task = runtime.spawn(run(Accepting { state, serves, tls, stopping, batcher }, listener));
+        Ok(Listener { address, task: Some(task), stop })
+    }
+
+    /// Waits until the listener ends without having been stopped, and returns the cause. A panic in a request only ends
+    /// that request's connection. This method is cancel safe.
+    pub async fn failed(&mut self) -> String {
+        let Some(task) = &mut self.task else { return std::future::pending().await };
+        let ended = task.await;
+        self.task = None;
+        ended.map_or_else(|error| error.to_string(), |()| "it ended unexpectedly".to_owned())
     }
 
     /// Stops accepting connections, waits up to [`Limits::drain`] for running requests, then closes the remaining
     /// connections.
     pub async fn stop(self) {
         self.stop.send_replace(true);
-        if let Err(error) = self.task.await {
+        if let Some(task) = self.task
+            && let Err(error) = task.await
+        {
             tracing::error!(%error, address = %self.address, "a listener failed");
         }
     }
@@ -97,6 +109,20 @@ struct Accepting {
     batcher: Option<Arc<WriteBatcher>>,
 }
 
+/// Runs the accept loop and the write batcher's tasks. If one of them ends or panics, so does this function.
+async fn run(accepting: Accepting, listener: TcpListener) {
+    let Some((batcher, offload)) = accepting.batcher.clone().zip(accepting.state.context.offload.clone()) else {
+        return accept(accepting, listener).await;
+    };
+    let helping = offload.run(Arc::clone(&batcher).run_helper());
+    let sending = AbortOnDropHandle::new(tokio::spawn(batcher.run()));
+    tokio::select! {
+        () = accept(accepting, listener) => {}
+        () = helping => {}
+        sent = sending => sent.expect("the write batcher failed"),
+    }
+}
+
 async fn accept(accepting: Accepting, listener: TcpListener) {
     let mut stopping = accepting.stopping.clone();
     let limiter = match accepting.serves {
@@ -105,10 +131,6 @@ async fn accept(accepting: Accepting, listener: TcpListener) {
         Serves::Metrics => ConnectionLimiter::default(),
     };
     let mut connections = JoinSet::new();
-    let _sending = accepting.batcher.clone().zip(accepting.state.context.offload.as_ref()).map(|(batcher, offload)| {
-        let helping = offload.run(Arc::clone(&batcher).run_helper());
-        (AbortOnDropHandle::new(tokio::spawn(batcher.run())), helping)
-    });
     loop {
         tokio::select! {
             () = stop_requested(&mut stopping) => break,

@@ -184,7 +184,7 @@ impl Certificates {
     }
 
     /// Warns about certificates that expire soon, at startup and then daily.
-    pub(super) async fn warn_daily(&self) {
+    pub(super) async fn warn_daily(self: Arc<Self>) {
         loop {
             self.warn();
             tokio::time::sleep(WARN_INTERVAL).await;

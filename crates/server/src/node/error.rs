@@ -39,6 +39,9 @@ pub enum NodeError {
     /// The replica failed while the node was running. It reports the reason only as text.
     #[error("the node cannot continue: {0}")]
     ReplicaFailed(String),
+    /// A background task of the server panicked or ended unexpectedly.
+    #[error("the node cannot continue: the task for {task} failed: {cause}")]
+    TaskFailed { task: String, cause: String },
     #[error("a second signal interrupted the shutdown")]
     Interrupted,
 }

@@ -18,6 +18,7 @@ mod peers_left;
 mod promotion;
 mod signals;
 mod systemd;
+mod tasks;
 mod token_use;
 
 use std::fs::{File, OpenOptions};
@@ -48,6 +49,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use signals::Signal;
 pub use systemd::notify_ready;
+use tasks::Tasks;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -199,7 +201,7 @@ async fn serve(
         limits(config),
         config.manual,
     );
-    let listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
+    let mut listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
         Ok(listeners) => listeners,
         Err(error) => {
             replica.stop().await;
@@ -211,29 +213,23 @@ async fn serve(
         metrics = %config.metrics_listen, "listening for connections"
     );
     notify_ready();
-    let upkeep = tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(METRICS_DRAIN_INTERVAL).await;
-            recorder.upkeep();
+
+    let mut tasks = spawn_tasks(config, &context, &certificates, file.node, recorder);
+    if promotes_itself {
+        let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
+        let prepared =
+            prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
+        tasks.spawn_finite("becoming a voter", promotion::run(replica, config.data_dir.clone(), file, prepared));
+    }
+    let ended = tokio::select! {
+        // Tasks may end because the replica has failed, which is then the cause to report.
+        biased;
+        ended = run_until_stopped(&mut signals, phase, || certificates.reload()) => ended,
+        error = task_failure(&mut tasks, &mut listeners) => {
+            tracing::error!(%error, "stopping the node");
+            Err(error)
         }
-    });
-    let gauges = tokio::spawn(gauges::run(replica.clone(), config.data_dir.clone()));
-    let uses = tokio::spawn(token_use::run(Arc::clone(&context)));
-    let keys = tokio::spawn(read_keys(Arc::clone(&context)));
-    let reset = tokio::spawn(admin_reset::run(replica.clone(), config.data_dir.clone()));
-    let backups = config.backup_folder.clone().map(|folder| {
-        let (replica, ca) = (replica.clone(), config.data_dir.join("identity/ca.pem"));
-        let signer = certificates.signer.clone();
-        tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, signer }.run())
-    });
-    let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
-    let prepared =
-        prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
-    let promotion = promotes_itself
-        .then(|| tokio::spawn(promotion::run(replica.clone(), config.data_dir.clone(), file.clone(), prepared)));
-    let warned = Arc::clone(&certificates);
-    let warnings = tokio::spawn(async move { tokio::join!(Arc::clone(&warned).watch(), warned.warn_daily()) });
-    let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
+    };
 
     // Fail readiness checks first, so that load balancers can move traffic away during `shutdown_delay`.
     state.begin_stop();
@@ -241,16 +237,56 @@ async fn serve(
         () = shut_down(config, listeners, &context) => {}
         () = signals.wait_for_stop() => return Err(NodeError::Interrupted),
     }
-    warnings.abort();
-    for task in [upkeep, gauges, uses, keys, reset].into_iter().chain(backups).chain(promotion) {
-        task.abort();
-    }
+    drop(tasks);
     tracing::info!("the node has stopped");
     ended
 }
 
-async fn read_keys(context: Arc<Context>) {
-    context.oidc.keep_current().await;
+fn spawn_tasks(
+    config: &NodeConfig,
+    context: &Arc<Context>,
+    certificates: &Arc<Certificates>,
+    node: u64,
+    recorder: Recorder,
+) -> Tasks {
+    let replica = &context.replica;
+    let mut tasks = Tasks::default();
+    tasks.spawn("histograms", async move {
+        loop {
+            tokio::time::sleep(METRICS_DRAIN_INTERVAL).await;
+            recorder.upkeep();
+        }
+    });
+    tasks.spawn("gauges", gauges::run(replica.clone(), config.data_dir.clone()));
+    tasks.spawn("recording token use", token_use::run(Arc::clone(context)));
+    tasks.spawn("reloading certificates", Arc::clone(certificates).watch());
+    tasks.spawn("certificate warnings", Arc::clone(certificates).warn_daily());
+    tasks.spawn_finite("resetting an administrator", admin_reset::run(replica.clone(), config.data_dir.clone()));
+
+    // This task finishes at once if there are no providers.
+    let context = Arc::clone(context);
+    tasks.spawn_finite("the keys of identity providers", async move { context.oidc.keep_current().await });
+
+    if let Some(folder) = config.backup_folder.clone() {
+        let ca = config.data_dir.join("identity/ca.pem");
+        let signer = certificates.signer.clone();
+        tasks.spawn("scheduled backups", backups::Backups { replica: replica.clone(), node, folder, ca, signer }.run());
+    }
+    tasks
+}
+
+/// Waits until a background task or a listener fails.
+async fn task_failure(tasks: &mut Tasks, listeners: &mut [Listener]) -> NodeError {
+    let listeners = listeners.iter_mut().map(|listener| {
+        Box::pin(async {
+            let cause = listener.failed().await;
+            NodeError::TaskFailed { task: format!("listening on {}", listener.address), cause }
+        })
+    });
+    tokio::select! {
+        error = tasks.failed() => error,
+        (error, ..) = futures_util::future::select_all(listeners) => error,
+    }
 }
 
 /// Stops the listeners, waits for running requests, then stops the replica.
