@@ -91,7 +91,7 @@ async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), F
     if !has_leader(&first) && client.answered_as_of().is_none() {
         for node in client.nodes() {
             let node = client.only(&node)?;
-            if let Ok(other) = get_cluster(&node).await
+            if let Ok(other) = get_cluster(&node.failing_fast()).await
                 && has_leader(&other)
             {
                 return Ok((node, other));

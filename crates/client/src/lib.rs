@@ -23,7 +23,8 @@
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
 //!   applied only once.
 //! * Host names are resolved by the operating system. The first lookup may take up to `ClientConfig::timeout`. From
-//!   then on, the last known address is used whenever a lookup fails or is slow.
+//!   then on, the last known address is used whenever a lookup fails or is slow. If a name has several addresses, they
+//!   are tried in turn, starting with the last one that worked.
 //! * If the nodes request a delay (`Retry-After`), the client waits that long before it tries them again.
 //! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
 //!
@@ -69,6 +70,7 @@
 
 mod attempt;
 mod cluster;
+mod connect_timeout;
 mod download;
 mod error;
 mod id_token;
@@ -104,7 +106,7 @@ pub use error::{ApiError, ClientError};
 pub use id_token::IdToken;
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
-pub use names::CachingResolver;
+pub use names::{AddressTurn, CachingResolver};
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
@@ -127,9 +129,10 @@ pub const TIMEOUT: Duration = Duration::from_secs(15);
 /// Default timeout of one attempt; after it, the next node is tried.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Default time after which the client gives up if it cannot connect to any node, so that a wrong address fails
-/// quickly. It keeps trying while it waits for a name server.
+/// quickly. It keeps trying while it waits for a name server, or if connections time out instead of being refused.
 pub const UNREACHABLE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Timeout for establishing a connection, after the first lookup of the node's name.
+/// Timeout for a request's first attempt to connect to a node, after the first lookup of its name. If it expires, later
+/// attempts wait longer.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes in a list: more are a mistake, and each costs an attempt.
 pub const MAX_NODES: usize = 32;
@@ -238,7 +241,7 @@ struct Inner {
     has_own_ca: bool,
     timeout: Duration,
     attempt_timeout: Option<Duration>,
-    unreachable_patience: Duration,
+    unreachable_patience: Option<Duration>,
 }
 
 impl fmt::Debug for Client {
@@ -279,7 +282,7 @@ impl Client {
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: tls::http_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref())?,
+            http: tls::node_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref())?,
             proxy: proxy.filter(|_| needs_tls),
             has_own_ca: config.ca_pem.is_some(),
             nodes,
@@ -288,7 +291,7 @@ impl Client {
             id_token: None,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
-            unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_TIMEOUT),
+            unreachable_patience: config.unreachable_patience,
         };
         Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })
     }
@@ -361,6 +364,14 @@ impl Client {
         let nodes = nodes.iter().filter_map(|node| address(node).ok()).filter(|node| !own.contains(node));
         let nodes: Vec<Url> = nodes.filter(is_trusted).take(MAX_NODES).collect();
         (!nodes.is_empty()).then(|| self.with_nodes(nodes))
+    }
+
+    /// The same client, which does not wait for slow connections. This is for callers that have other nodes to try.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failing_fast(&self) -> Client {
+        let unreachable_patience = self.inner.unreachable_patience.or(Some(UNREACHABLE_TIMEOUT));
+        self.with_inner(Inner { unreachable_patience, ..Inner::clone(&self.inner) })
     }
 
     fn with_nodes(&self, nodes: Vec<Url>) -> Client {

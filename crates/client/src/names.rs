@@ -2,13 +2,14 @@
 //! not make every connection attempt time out.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use quartermaster_dns::{is_name, resolver};
 use reqwest::Url;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
-use super::Client;
+use super::{Client, Proxy};
 
 /// Makes reqwest use this process's resolver, which falls back to the last known addresses of a name.
 #[derive(Debug, Clone, Copy)]
@@ -24,12 +25,61 @@ impl Resolve for CachingResolver {
     }
 }
 
+/// Makes the next connection to a host start with another address, unless [`AddressTurn::succeed`] is called before this
+/// value is dropped. reqwest alone never gets past an address that hangs or presents the wrong certificate.
+#[derive(Debug)]
+pub struct AddressTurn {
+    host: Option<String>,
+    /// The address that is tried first, if the host had been resolved when the request began.
+    address: Option<IpAddr>,
+}
+
+impl AddressTurn {
+    /// Begins a request that connects to the host of `url`.
+    #[must_use]
+    pub fn begin(url: &Url) -> AddressTurn {
+        AddressTurn { host: url.domain().map(str::to_owned), address: url.domain().and_then(first_address) }
+    }
+
+    /// Keeps the order of the addresses.
+    pub fn succeed(mut self) {
+        self.host = None;
+    }
+
+    /// Makes the address that has responded the preferred one, and keeps it even if the name loses it.
+    pub(crate) fn confirm(mut self, response: &reqwest::Response) {
+        if let Some((host, address)) = self.host.take().zip(response.remote_addr()) {
+            resolver().confirm(&host, address);
+        }
+    }
+}
+
+impl Drop for AddressTurn {
+    fn drop(&mut self) {
+        if let Some(host) = &self.host
+            && let Some(address) = self.address.or_else(|| first_address(host))
+        {
+            resolver().demote(host, address);
+        }
+    }
+}
+
+fn first_address(host: &str) -> Option<IpAddr> {
+    resolver().known(host).first().copied()
+}
+
 /// Returns the node's host if it is a name without a known address.
 fn unresolved(node: &Url) -> Option<&str> {
     node.host_str().filter(|host| is_name(host) && resolver().known(host).is_empty())
 }
 
 impl Client {
+    /// Returns true if there is more than one address at which to connect to a node.
+    pub(crate) fn has_several_addresses(&self, node: usize) -> bool {
+        let urls = self.inner.proxy.iter().map(Proxy::url).chain([&self.inner.nodes[node]]);
+        urls.filter_map(Url::domain).any(|host| resolver().known(host).len() > 1)
+    }
+
     /// Waits until the node's host name has been resolved.
     pub(crate) async fn look_up(&self, node: usize, timeout: Duration) -> io::Result<()> {
         if self.inner.proxy.is_some() {

@@ -33,6 +33,10 @@ impl Proxy {
         Ok(Proxy(url))
     }
 
+    pub(crate) const fn url(&self) -> &Url {
+        &self.0
+    }
+
     /// Returns the proxy in the form that reqwest takes.
     ///
     /// # Errors

@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::attempt::cause;
 use super::{
-    ATTEMPT_TIMEOUT, AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url,
+    ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, CONNECT_TIMEOUT, Client, ClientError,
+    Credential, Reply, Request, UNREACHABLE_TIMEOUT, connect_timeout, display_url,
 };
 
 /// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
@@ -25,6 +26,8 @@ const MIN_TIME_LEFT: Duration = Duration::from_millis(50);
 /// Minimum timeout of an attempt when the remaining time is divided among the nodes. With less, even a healthy node
 /// might not respond in time.
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
+/// Connecting times out at least this long before its attempt does, so that we know that nothing was sent.
+const CONNECT_MARGIN: Duration = Duration::from_millis(5);
 
 /// In a request, this header asks for the URLs of the cluster's members. In the response, it lists them, separated by
 /// spaces.
@@ -36,6 +39,8 @@ enum AttemptResult {
     Final(Result<Delivered, ClientError>),
     /// No connection was established; nothing was sent.
     NotConnected(String),
+    /// Connecting timed out, but may succeed with more time; nothing was sent.
+    ConnectTimedOut(String),
     /// The node's host name is still being resolved; nothing was sent.
     Resolving(String),
     /// The request was sent, but there was no response.
@@ -60,6 +65,7 @@ pub(crate) struct Delivered {
 }
 
 /// The accumulated outcome of the failed attempts.
+#[derive(Default)]
 struct Tries {
     last: Vec<Attempt>,
     connected: bool,
@@ -99,20 +105,25 @@ impl Client {
         let deadline = begin + self.inner.timeout + request.long_poll;
         // A node may take a long time to prepare a download, but that extra time is not spent on retries.
         let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
-        let mut tries = Tries { last: Vec::new(), connected: false, maybe_done: false, retry_after: None };
+        let mut tries = Tries::default();
+        let mut is_slow = vec![false; self.inner.nodes.len()];
         let mut pause = MIN_BACKOFF;
         loop {
             tries.retry_after = None;
             let (mut outdated, mut may_serve, mut is_resolving) = (false, false, false);
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
-                let until = || self.attempt_deadline(&request, deadline, is_last);
+                let extra =
+                    if is_slow[node] { self.extra_connect_time(begin, &tries, is_last) } else { Duration::ZERO };
+                let until = || deadline.min(self.attempt_deadline(&request, deadline, is_last) + extra);
                 let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
-                    Ok(()) => self.try_node(node, &request, until()).await,
+                    Ok(()) => self.try_addresses(node, &request, CONNECT_TIMEOUT + extra, until()).await,
                     Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
                     Err(error) => AttemptResult::NotConnected(error.to_string()),
                 };
-                if let (AttemptResult::NotConnected(why), Some(proxy)) = (&mut outcome, &self.inner.proxy) {
+                if let (AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why), Some(proxy)) =
+                    (&mut outcome, &self.inner.proxy)
+                {
                     *why = format!("{why} (with proxy {proxy})");
                 }
                 if let AttemptResult::Final(result) = outcome {
@@ -120,6 +131,7 @@ impl Client {
                     let repeated = tries.maybe_done;
                     return result.map(|delivered| Delivered { repeated, ..delivered });
                 }
+                is_slow[node] = matches!(outcome, AttemptResult::ConnectTimedOut(_));
                 outdated |= matches!(outcome, AttemptResult::Outdated);
                 is_resolving |= matches!(outcome, AttemptResult::Resolving(_));
                 may_serve |= matches!(outcome, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
@@ -128,8 +140,9 @@ impl Client {
                     return Err(tries.give_up(&request));
                 }
             }
-            let is_unreachable =
-                !tries.connected && !is_resolving && begin.elapsed() >= self.inner.unreachable_patience;
+            let patience = if is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
+            let patience = self.inner.unreachable_patience.unwrap_or(patience);
+            let is_unreachable = !tries.connected && !is_resolving && begin.elapsed() >= patience;
             if (outdated && !may_serve) || is_unreachable {
                 return Err(tries.give_up(&request));
             }
@@ -142,7 +155,36 @@ impl Client {
         }
     }
 
-    async fn try_node(&self, node: usize, request: &Request, attempt: Instant) -> AttemptResult {
+    /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out. It grows slowly if
+    /// another node has responded: this one is then probably down, and the other will serve after an election.
+    fn extra_connect_time(&self, begin: Instant, tries: &Tries, is_last: bool) -> Duration {
+        let elapsed = begin.elapsed();
+        let wanted = if tries.connected { elapsed / 2 } else { elapsed * 4 };
+        let left = self.inner.timeout.saturating_sub(elapsed);
+        wanted.min(if is_last { left } else { left / 2 }).saturating_sub(CONNECT_TIMEOUT)
+    }
+
+    /// Makes an attempt at one node. Up to two of its addresses share the time for connecting, and any others get their
+    /// turn in later rounds.
+    async fn try_addresses(
+        &self,
+        node: usize,
+        request: &Request,
+        to_connect: Duration,
+        until: Instant,
+    ) -> AttemptResult {
+        let begin = Instant::now();
+        let to_connect = to_connect.min((until - begin).saturating_sub(CONNECT_MARGIN));
+        if self.has_several_addresses(node) {
+            let outcome = self.try_node(node, request, begin + to_connect / 2, until).await;
+            if !matches!(outcome, AttemptResult::NotConnected(_) | AttemptResult::ConnectTimedOut(_)) {
+                return outcome;
+            }
+        }
+        self.try_node(node, request, begin + to_connect, until).await
+    }
+
+    async fn try_node(&self, node: usize, request: &Request, connect_by: Instant, attempt: Instant) -> AttemptResult {
         let url = match request.url_on(&self.inner.nodes[node]) {
             Ok(url) => url,
             Err(error) => return AttemptResult::Final(Err(error)),
@@ -151,8 +193,13 @@ impl Client {
         if let Some((_, body)) = &request.body {
             http = http.body(body.clone());
         }
-        let response = match timeout_at(attempt, http.send()).await {
+        let turn = AddressTurn::begin(&self.inner.nodes[node]);
+        let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
+        let response = match timeout_at(attempt, connect_timeout::send(http, connect_by)).await {
             Ok(Ok(response)) => response,
+            Ok(Err(error)) if error.is_connect() && error.is_timeout() => {
+                return AttemptResult::ConnectTimedOut(cause(&error));
+            }
             Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
             Ok(Err(error)) if error.is_builder() => {
                 return AttemptResult::Final(Err(ClientError::Config(format!(
@@ -163,6 +210,12 @@ impl Client {
             Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
             Err(_) => return AttemptResult::Lost("timed out waiting for a response".to_owned()),
         };
+        match proxy_turn {
+            // Because of `NO_PROXY`, the address that has responded may belong to either host.
+            Some(proxy_turn) => [turn, proxy_turn].into_iter().for_each(AddressTurn::succeed),
+            None => turn.confirm(&response),
+        }
+
         let name = display_url(&self.inner.nodes[node]);
         let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));
         let (nodes, cluster) = (node_urls(response.headers()), AnsweringCluster::read(response.headers()));
@@ -247,7 +300,9 @@ impl Tries {
     fn note(&mut self, node: String, outcome: AttemptResult, request: &Request) {
         let why = match outcome {
             AttemptResult::Final(_) => return,
-            AttemptResult::NotConnected(why) | AttemptResult::Resolving(why) => why,
+            AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why) | AttemptResult::Resolving(why) => {
+                why
+            }
             AttemptResult::Outdated => {
                 self.connected = true;
                 super::past::OUTDATED.to_owned()

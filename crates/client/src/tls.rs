@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quartermaster_types::text;
 
+use super::connect_timeout::Connector;
 use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy};
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
@@ -15,14 +16,31 @@ pub fn http_client(
     needs_tls: bool,
     proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, ClientError> {
+    build(|| reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT), ca_pem, needs_tls, proxy)
+}
+
+/// Like [`http_client`], but each request sets its own timeout for connecting.
+pub(crate) fn node_client(
+    ca_pem: Option<&[u8]>,
+    needs_tls: bool,
+    proxy: Option<&Proxy>,
+) -> Result<reqwest::Client, ClientError> {
+    build(|| reqwest::Client::builder().connector_layer(tower_layer::layer_fn(Connector)), ca_pem, needs_tls, proxy)
+}
+
+fn build(
+    new_builder: fn() -> reqwest::ClientBuilder,
+    ca_pem: Option<&[u8]>,
+    needs_tls: bool,
+    proxy: Option<&Proxy>,
+) -> Result<reqwest::Client, ClientError> {
     // The provider is global. Installing it only fails if another thread was faster, which is harmless.
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
     }
     let proxy = proxy.map(Proxy::to_reqwest).transpose()?;
     let builder = || {
-        let builder = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
+        let builder = new_builder()
             .dns_resolver(CachingResolver)
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())

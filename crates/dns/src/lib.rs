@@ -2,8 +2,10 @@
 //!
 //! The system resolver waits 5 seconds for a dead name server before it tries the next one. That is longer than our
 //! connect timeout. Each lookup therefore runs on its own thread and continues after its caller gives up, and a name's
-//! last known addresses are used until a lookup succeeds. An outdated address is harmless, because TLS verifies the
-//! peer.
+//! last known addresses are used until a lookup succeeds.
+//!
+//! An answer can also be wrong. The last address at which a host proved its identity therefore remains a candidate
+//! until another one does.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -14,8 +16,11 @@ use std::{fmt, io};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
+mod connect;
 #[cfg(test)]
 mod tests;
+
+pub use connect::{Failures, first_success};
 
 /// Time to wait for a lookup if earlier addresses are known. A working name server responds faster than this, so a
 /// changed address is used immediately.
@@ -61,6 +66,10 @@ pub struct Resolver {
 struct Name {
     /// The addresses from the last successful lookup, with port 0.
     addresses: Vec<SocketAddr>,
+    /// The last address that worked, with port 0.
+    confirmed: Option<SocketAddr>,
+    /// The addresses to try last, with the most recent failure at the end.
+    demoted: Vec<IpAddr>,
     /// Start time of the lookup in progress.
     running: Option<Instant>,
     /// End time of the last lookup.
@@ -109,6 +118,7 @@ impl Resolver {
     }
 
     /// Returns the addresses of a host, with port 0: those of a new lookup if that is quick, or else the last ones.
+    /// The last address that worked is always included. The addresses are in the order in which to try them.
     ///
     /// # Errors
     /// Fails if no earlier addresses are known and the lookup fails or takes longer than `max_wait`. A timeout has the
@@ -130,7 +140,7 @@ impl Resolver {
         }
         let name = name.borrow();
         match &name.problem {
-            _ if !name.addresses.is_empty() => Ok(name.addresses.clone()),
+            _ if !name.addresses.is_empty() => Ok(name.candidates()),
             Some(Problem::Failed(why)) => Err(io::Error::other(format!("cannot resolve {host}: {why}"))),
             Some(Problem::Slow) | None => {
                 Err(io::Error::new(io::ErrorKind::TimedOut, format!("cannot resolve {host}: the lookup timed out")))
@@ -143,19 +153,45 @@ impl Resolver {
         self.start_lookup(host);
     }
 
-    /// Sets the addresses that an earlier process has found, unless there are newer ones.
+    /// Sets the addresses that an earlier process has found, unless there are newer ones. The first one is taken to be
+    /// the last that worked.
     pub fn remember(&self, host: &str, addresses: &[IpAddr]) {
         self.name(host).send_modify(|name| {
             if name.addresses.is_empty() {
                 name.addresses = addresses.iter().map(|&ip| SocketAddr::new(ip, 0)).collect();
+                name.confirmed = name.addresses.first().copied();
             }
         });
     }
 
-    /// Returns the last addresses of a host, without a lookup.
+    /// Records that the host has proved its identity at this address.
+    pub fn confirm(&self, host: &str, mut address: SocketAddr) {
+        address.set_port(0);
+        self.name(host).send_modify(|name| {
+            name.confirmed = Some(address);
+            name.demoted.retain(|ip| *ip != address.ip());
+        });
+    }
+
+    /// Returns the last address of a host that worked.
+    #[must_use]
+    pub fn confirmed(&self, host: &str) -> Option<IpAddr> {
+        self.name(host).borrow().confirmed.map(|address| address.ip())
+    }
+
+    /// Moves an address that has failed to the end of the order, for callers that try one address at a time.
+    pub fn demote(&self, host: &str, failed: IpAddr) {
+        self.name(host).send_modify(|name| {
+            let candidates = name.candidates();
+            name.demoted.retain(|ip| *ip != failed && candidates.iter().any(|address| address.ip() == *ip));
+            name.demoted.push(failed);
+        });
+    }
+
+    /// Returns the same addresses as [`Resolver::resolve`], without a lookup.
     #[must_use]
     pub fn known(&self, host: &str) -> Vec<IpAddr> {
-        self.name(host).borrow().addresses.iter().map(SocketAddr::ip).collect()
+        self.name(host).borrow().candidates().iter().map(SocketAddr::ip).collect()
     }
 
     /// Returns the current problem with a host's lookups, if any.
@@ -208,6 +244,15 @@ impl Resolver {
 }
 
 impl Name {
+    fn candidates(&self) -> Vec<SocketAddr> {
+        let mut candidates = self.addresses.clone();
+        candidates.sort_by_key(|address| Some(*address) != self.confirmed);
+        // An address that the name no longer has is only a fallback, so that a host can move while it still responds.
+        candidates.extend(self.confirmed.filter(|confirmed| !self.addresses.contains(confirmed)));
+        candidates.sort_by_key(|address| self.demoted.iter().position(|ip| *ip == address.ip()));
+        candidates
+    }
+
     fn finish(&mut self, found: io::Result<Vec<SocketAddr>>) {
         let was_slow = self.running.take().is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
         self.ended = Some(Instant::now());

@@ -50,7 +50,7 @@ async fn a_lookup_outlives_callers_that_give_up_and_is_shared_by_them() {
 }
 
 #[tokio::test]
-async fn the_last_address_is_used_while_lookups_hang_or_fail_and_a_new_one_replaces_it() {
+async fn the_last_address_is_used_while_lookups_hang_or_fail_and_until_a_new_one_works() {
     let (resolver, answers) = scripted();
     resolver.remember(HOST, &[at(1, 0)[0].ip()]);
     assert_eq!(resolver.resolve(HOST, LONG).await.unwrap(), at(1, 0));
@@ -63,7 +63,46 @@ async fn the_last_address_is_used_while_lookups_hang_or_fail_and_a_new_one_repla
     answer(&resolver, &answers, Ok(at(2, 0))).await;
     assert!(!matches!(resolver.problem(HOST), Some(Problem::Failed(_))));
     resolver.remember(HOST, &[at(1, 0)[0].ip()]);
+    assert_eq!(resolver.resolve(HOST, LONG).await.unwrap(), [at(2, 0), at(1, 0)].concat());
+    resolver.confirm(HOST, at(2, 8090)[0]);
     assert_eq!(resolver.resolve(HOST, LONG).await.unwrap(), at(2, 0));
+}
+
+fn with_three_addresses() -> Resolver {
+    Resolver::new(|_host| Ok([at(1, 0), at(2, 0), at(3, 0)].concat()))
+}
+
+#[tokio::test]
+async fn a_handshake_gets_past_addresses_that_hang_or_fail_and_the_winner_is_tried_first() {
+    let resolver = with_three_addresses();
+    let handshake = |address| async move {
+        if address == at(1, 8090)[0] {
+            std::future::pending::<()>().await;
+        }
+        if address == at(2, 8090)[0] { Err(io::Error::other("wrong certificate")) } else { Ok(address) }
+    };
+
+    assert_eq!(resolver.connect("node.example:8090", Duration::MAX, handshake).await.unwrap(), at(3, 8090)[0]);
+    assert_eq!(resolver.known(HOST), [3, 1, 2].map(|last| at(last, 0)[0].ip()));
+}
+
+#[tokio::test]
+async fn a_failed_connection_names_every_address() {
+    let refuse = |_address| async { Err::<(), _>(io::Error::other("refused")) };
+    let error = with_three_addresses().connect("node.example:1", LONG, refuse).await.unwrap_err();
+    assert_eq!(error.to_string(), "192.0.2.1:1: refused; 192.0.2.2:1: refused; 192.0.2.3:1: refused");
+}
+
+#[tokio::test]
+async fn demoting_the_first_address_gives_each_one_a_turn() {
+    let resolver = with_three_addresses();
+    for expected in [1, 2, 3, 1, 2] {
+        let first = resolver.resolve(HOST, LONG).await.unwrap()[0];
+        assert_eq!(first, at(expected, 0)[0]);
+        // Two concurrent requests that fail must not skip an address.
+        resolver.demote(HOST, first.ip());
+        resolver.demote(HOST, first.ip());
+    }
 }
 
 #[tokio::test]

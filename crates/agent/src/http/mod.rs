@@ -6,7 +6,7 @@ mod tls;
 
 use std::collections::BTreeMap;
 
-use quartermaster_client::CachingResolver;
+use quartermaster_client::{AddressTurn, CachingResolver};
 use quartermaster_types::api::SourceProblem as Problem;
 use reqwest::header::{ACCEPT, AUTHORIZATION, LOCATION};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
@@ -86,11 +86,13 @@ impl Endpoint {
         let mut url = url.clone();
         for redirects in 0..=MAX_REDIRECTS {
             let request = self.authorized(self.client.get(url.clone()).header(ACCEPT, accept))?;
+            let turn = AddressTurn::begin(&url);
             let response = request.send().await.map_err(|error| {
                 let after =
                     if redirects == 0 { String::new() } else { format!("after a redirect to {}: ", origin(&url)) };
                 Failed::new(Problem::Unreachable, after + &diagnosis::describe(&error, &self.config.transport, &url))
             })?;
+            turn.succeed();
             let status = response.status();
             if status == StatusCode::OK {
                 return Ok(response);

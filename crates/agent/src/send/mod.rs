@@ -30,6 +30,8 @@ pub(crate) struct Connection<C> {
     members: Vec<String>,
     /// True once the cluster has accepted the credential.
     is_accepted: bool,
+    /// True if the last request failed.
+    has_failed: bool,
 }
 
 /// Sends one request. Requests run concurrently only once the credential has been accepted, because a burst with a
@@ -66,6 +68,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             client: None,
             members,
             is_accepted: false,
+            has_failed: false,
         }
     }
 
@@ -124,7 +127,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             self.client = None;
         }
         let client = self.client()?;
-        let mut result = client.headroom(slaves).await;
+        let mut result = self.first_choice(&client).headroom(slaves).await;
         if result.as_ref().is_err_and(|error| error.retry_after().is_none() && !error.tried().is_empty())
             && let Some(others) = client.with_other_nodes(&self.members)
         {
@@ -134,8 +137,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         result
     }
 
+    /// Returns the client for the configured nodes. It only waits for slow connections if the other members are unknown,
+    /// or did not help last time.
+    fn first_choice(&self, client: &Client) -> Client {
+        let can_fail_over = !self.has_failed && client.with_other_nodes(&self.members).is_some();
+        if can_fail_over { client.failing_fast() } else { client.clone() }
+    }
+
     /// Updates the login state after a request.
     fn note(&mut self, error: Option<&ClientError>) {
+        self.has_failed = error.is_some();
         self.is_accepted = error.is_none_or(|error| self.is_accepted && !is_refused(error));
         match error {
             None => self.login.accept(),
@@ -158,7 +169,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
 
     async fn try_nodes(&mut self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         let client = self.client()?;
-        let error = match client.deliver_reports(reports, left).await {
+        let error = match self.first_choice(&client).deliver_reports(reports, left).await {
             Err(error) if error.retry_after().is_none() && !error.tried().is_empty() => error,
             result => return result,
         };

@@ -1,10 +1,11 @@
-//! Opens a connection to a peer: resolves its name, then runs the TCP, TLS and greeting handshakes under one deadline.
+//! Opens a connection to a peer: resolves its name, then runs the TCP, TLS and greeting handshakes at each of its
+//! addresses until one succeeds.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_dns::resolver;
+use quartermaster_dns::{Failures, first_success, host_name, resolver};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -12,10 +13,10 @@ use tokio_rustls::TlsConnector;
 
 use super::client::{Local, Security};
 use super::framing::{Bytecount, Channel, Link, LinkError};
-use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Welcome};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, Welcome};
 use crate::identity::PeerName;
 
-/// Timeout for opening a connection, including the greeting.
+/// Timeout for opening a connection to one address, including the greeting.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to `node` at `address`.
@@ -28,17 +29,54 @@ pub(super) async fn connect(
 ) -> Result<Link, LinkError> {
     // A lookup that times out continues in the background, and a later attempt uses its result.
     let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
-    let connecting = async {
-        let mut link = Link::new(open(&local, node, &address, &resolved).await?);
-        greet(&mut link, &local, node, purpose).await?;
-        link.trust(&count);
-        Ok(link)
+    let attempt = |socket| {
+        let connecting = timeout(CONNECT_TIMEOUT, reach(&local, node, socket, purpose));
+        async { connecting.await.unwrap_or(Err(LinkError::Slow("connecting"))) }
     };
-    timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or(Err(LinkError::Slow("connecting")))
+    let host = host_name(&address);
+    let reached = first_success(&resolved, attempt).await;
+    let (socket, response) = reached.map_err(|failures| summarize(failures, host.is_some()))?;
+
+    if let Some(host) = host {
+        if resolver().confirmed(host) != Some(socket.ip()) {
+            tracing::info!(node, host, address = %socket, "reached the peer at a new address");
+        }
+        resolver().confirm(host, socket);
+    }
+    let mut link = response?;
+    link.trust(&count);
+    Ok(link)
 }
 
-async fn open(local: &Local, node: u64, address: &str, resolved: &[SocketAddr]) -> Result<Box<dyn Channel>, LinkError> {
-    let stream = TcpStream::connect(resolved).await?;
+/// Returns the response of `node` to the greeting. Fails if that node is not at this address.
+async fn reach(
+    local: &Local,
+    node: u64,
+    address: SocketAddr,
+    purpose: Purpose,
+) -> Result<Result<Link, Rejected>, LinkError> {
+    let mut link = Link::new(open(local, node, address).await?);
+    match greet(&mut link, local, node, purpose).await {
+        Ok(()) => Ok(Ok(link)),
+        Err(LinkError::Rejected(rejected))
+            if !matches!(rejected, Rejected::NoPeer | Rejected::OtherCluster | Rejected::OtherNode(_)) =>
+        {
+            Ok(Err(rejected))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Combines the errors of all addresses. For a host name, the message says which addresses were tried.
+fn summarize(failures: Failures<LinkError>, is_name: bool) -> LinkError {
+    match failures.0.as_slice() {
+        [(_, error)] if !is_name || matches!(error, LinkError::Rejected(_)) => error.clone(),
+        _ => LinkError::Io(failures.to_string()),
+    }
+}
+
+async fn open(local: &Local, node: u64, address: SocketAddr) -> Result<Box<dyn Channel>, LinkError> {
+    let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     match &local.security {
         Security::Tls { client, authority, .. } => {
@@ -47,7 +85,7 @@ async fn open(local: &Local, node: u64, address: &str, resolved: &[SocketAddr]) 
             Ok(Box::new(TlsConnector::from(client.get()).connect(name, stream).await?))
         }
         Security::PlainLoopback if stream.peer_addr()?.ip().is_loopback() => Ok(Box::new(stream)),
-        Security::PlainLoopback => Err(LinkError::NotLoopback(address.to_owned())),
+        Security::PlainLoopback => Err(LinkError::NotLoopback(address.to_string())),
     }
 }
 

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_dns::resolver;
+use quartermaster_dns::{Failures, first_success, host_name, resolver};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -74,7 +74,7 @@ impl Peers {
         let Some(peer) = self.get(node) else { return std::future::pending().await };
         loop {
             ignore(peer.presence.subscribe().wait_for(|presence| *presence == Presence::Disconnected).await);
-            let is_refused = refuses(&peer).await;
+            let is_refused = refuses(&peer.address()).await;
             let found = if is_refused { Presence::Gone(Instant::now()) } else { Presence::Unknown };
             // The peer may have reconnected during the probe.
             let note = |presence: &mut Presence| {
@@ -89,11 +89,18 @@ impl Peers {
     }
 }
 
-async fn refuses(peer: &Peer) -> bool {
+async fn refuses(address: &str) -> bool {
+    let Ok(mut addresses) = resolver().resolve_address(address, CONNECT_TIMEOUT).await else { return false };
+    // The name's other addresses may refuse or drop connections whether or not the peer is running.
+    if let Some(confirmed) = host_name(address).and_then(|host| resolver().confirmed(host)) {
+        addresses.retain(|address| address.ip() == confirmed);
+    }
+
     for _ in 0..PROBES {
-        let Ok(addresses) = resolver().resolve_address(&peer.address(), CONNECT_TIMEOUT).await else { return false };
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(&*addresses)).await {
-            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return true,
+        match timeout(CONNECT_TIMEOUT, first_success(&addresses, TcpStream::connect)).await {
+            Ok(Err(Failures(all))) if all.iter().any(|(_, error)| error.kind() == ErrorKind::ConnectionRefused) => {
+                return true;
+            }
             Ok(_) => sleep(BETWEEN_PROBES).await,
             Err(_) => return false,
         }
@@ -109,6 +116,20 @@ mod tests {
     use super::*;
     use crate::peers::{Local, Security};
     use crate::types::Member;
+
+    #[tokio::test]
+    async fn only_the_address_that_completed_a_greeting_is_probed() {
+        let stranger = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let port = stranger.local_addr().expect("an address").port();
+        let peer = TcpListener::bind(("127.0.0.2", port)).await.expect("a port");
+        // The resolver is shared by all tests, and no other test spells the name this way.
+        resolver().confirm("LocalHost", peer.local_addr().expect("an address"));
+        let address = format!("LocalHost:{port}");
+        assert!(!refuses(&address).await);
+
+        drop(peer);
+        assert!(refuses(&address).await);
+    }
 
     #[tokio::test]
     async fn a_peer_is_gone_only_without_connections_and_with_a_port_that_refuses() {

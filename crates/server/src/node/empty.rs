@@ -45,11 +45,9 @@ pub(crate) async fn is_empty(identity: &NodeIdentity, other: &TicketMember) -> R
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let name = PeerName { node: other.id, ..identity.name()? };
     let name = ServerName::try_from(name.dns()).map_err(io::Error::other)?;
-    let resolved = resolver().resolve_address(&other.peer, TIMEOUT).await?;
-    let handshake =
-        async { TlsConnector::from(Arc::new(config)).connect(name, TcpStream::connect(&*resolved).await?).await };
-    let stream = tokio::time::timeout(TIMEOUT, handshake)
-        .await
-        .map_err(|elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed))??;
+    let connector = &TlsConnector::from(Arc::new(config));
+    let name = &name;
+    let handshake = |address| async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await };
+    let stream = resolver().connect(&other.peer, TIMEOUT, handshake).await?;
     Ok(stream.get_ref().1.alpn_protocol() == Some(EMPTY))
 }

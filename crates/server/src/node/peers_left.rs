@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quartermaster_dns::resolver;
+use quartermaster_dns::{first_success, resolver};
 use quartermaster_replica::types::Member;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -16,7 +16,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 pub async fn answering(members: impl IntoIterator<Item = Member>) -> Vec<Member> {
     let asked = members.into_iter().map(|member| async move {
         let addresses = resolver().resolve_address(&member.peer, LOOKUP_TIMEOUT).await.ok()?;
-        let connected = timeout(TIMEOUT, TcpStream::connect(&*addresses)).await;
+        let connected = timeout(TIMEOUT, first_success(&addresses, TcpStream::connect)).await;
         matches!(connected, Ok(Ok(_))).then_some(member)
     });
     futures_util::future::join_all(asked).await.into_iter().flatten().collect()

@@ -377,7 +377,7 @@ async fn read_cluster(client: &Client) -> Result<Cluster, SetupError> {
     let first = read(client).await?;
     if !has_leader(&first) {
         for node in client.nodes() {
-            if let Ok(other) = read(&client.only(&node)?).await
+            if let Ok(other) = read(&client.only(&node)?.failing_fast()).await
                 && has_leader(&other)
             {
                 return Ok(other);

@@ -29,9 +29,8 @@ pub async fn served_hosts(
 async fn served_at(connector: &TlsConnector, url: &str) -> Option<(u64, Vec<String>)> {
     let (host, port) = (host_of(url).ok()?, port_of(url).ok()?);
     let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-    let resolved = resolver().resolve_address(&address, TIMEOUT).await.ok()?;
-    let name = ServerName::try_from(host).ok()?;
-    let handshake = async { connector.connect(name, TcpStream::connect(&*resolved).await?).await };
-    let stream = tokio::time::timeout(TIMEOUT, handshake).await.ok()?.ok()?;
+    let name = &ServerName::try_from(host).ok()?;
+    let handshake = |address| async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await };
+    let stream = resolver().connect(&address, TIMEOUT, handshake).await.ok()?;
     api_names(stream.get_ref().1.peer_certificates()?.first()?)
 }

@@ -20,6 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between lookups while no connection is being opened, so that a failing name server is noticed early.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The addresses of each host. The last one that completed a greeting comes first.
 type Addresses = BTreeMap<String, Vec<IpAddr>>;
 
 /// Seeds the resolver with the addresses that were saved in `dir`. This function blocks.
@@ -76,7 +77,8 @@ pub(crate) async fn watch(shared: &Shared) {
         let known = |host: String| {
             let mut addresses = resolver().known(&host);
             // Sort, so that a name server that rotates its results does not cause a write.
-            addresses.sort_unstable();
+            let confirmed = resolver().confirmed(&host);
+            addresses.sort_unstable_by_key(|address| (Some(*address) != confirmed, *address));
             (!addresses.is_empty()).then_some((host, addresses))
         };
         let known: Addresses = hosts.into_iter().filter_map(known).collect();
