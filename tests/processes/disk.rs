@@ -11,22 +11,23 @@ use crate::files::copy;
 use crate::harness::Cluster;
 use crate::node::{Node, quartermaster};
 
-const MB: u64 = 1 << 20;
+pub(crate) const MB: u64 = 1 << 20;
 /// A node keeps an eighth of this free, and a merge leaves a sixteenth.
 const DISK_MB: u64 = 256;
 /// The rows of a report, which takes about 80 KB that cannot be compressed.
-const ROWS: u64 = 400;
+pub(crate) const ROWS: u64 = 400;
 
 /// A tmpfs in the mount namespace of a process that only waits. It is gone when that process and its users are.
-struct SmallDisk {
+pub(crate) struct SmallDisk {
     _holder: Process,
     /// Where other processes find it.
-    root: PathBuf,
+    pub(crate) root: PathBuf,
+    ballast: PathBuf,
 }
 
 impl SmallDisk {
     /// Moves a node's data onto a new one, and leaves the node stopped. `None` where the system allows no such mount.
-    fn under(node: &mut Node) -> Option<SmallDisk> {
+    pub(crate) fn under(node: &mut Node) -> Option<SmallDisk> {
         let place = node.data.with_extension("disk");
         fs::create_dir(&place).expect("made");
         let mount = |then: &str| {
@@ -40,31 +41,48 @@ impl SmallDisk {
 
         let mut holder = mount("echo mounted && exec cat").stdin(Stdio::piped()).spawn();
         assert_eq!(holder.read_line(), "mounted");
-        let root = format!("/proc/{}/root{}", holder.id(), place.display()).into();
-        let disk = SmallDisk { _holder: holder, root };
+        let root: PathBuf = format!("/proc/{}/root{}", holder.id(), place.display()).into();
+        let disk = SmallDisk { _holder: holder, ballast: root.join(&node.name).join("ballast"), root };
 
         node.stop();
         copy(&node.data, &disk.root.join(&node.name));
+        // The ballast was sized for a larger disk.
+        drop(fs::remove_file(&disk.ballast));
         node.data = disk.root.join(&node.name);
         Some(disk)
     }
 
-    fn free(&self) -> u64 {
+    /// Returns the free space as the node counts it, which includes its ballast.
+    pub(crate) fn free(&self) -> u64 {
+        self.unused() + fs::metadata(&self.ballast).map_or(0, |ballast| ballast.len())
+    }
+
+    fn unused(&self) -> u64 {
         let disk = rustix::fs::statvfs(&self.root).expect("a file system");
         disk.f_bavail * disk.f_frsize
     }
 
     /// Lets another file take all but so many megabytes.
-    fn leave(&self, mb: u64) {
+    pub(crate) fn leave(&self, mb: u64) {
+        self.resize_other_file(|length| length + self.free() - mb * MB);
+    }
+
+    /// Lets another file take every byte that it can get.
+    pub(crate) fn fill(&self) {
+        self.resize_other_file(|length| length + self.unused());
+        assert_eq!(self.unused(), 0);
+    }
+
+    fn resize_other_file(&self, resize: impl FnOnce(u64) -> u64) {
         let file = File::options().create(true).append(true).open(self.root.join("other")).expect("a file");
-        let length = file.metadata().expect("a size").len() + self.free() - mb * MB;
+        let length = resize(file.metadata().expect("a size").len());
         file.set_len(length).expect("resized");
         rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, length).expect("allocated");
     }
 }
 
 /// Reports with these sequences, each of [`ROWS`] bytes.
-fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
+pub(crate) fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
     let mut random = 1_u64;
     let mut letter = |_| {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

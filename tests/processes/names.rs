@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::harness::Cluster;
 use crate::node::quartermaster;
 
-/// Resolves names that end in `.test` to 127.0.0.1. The file `$NAMES_MODE` says whether that is slow or fails.
+/// Resolves `localhost` and names that end in `.test` to 127.0.0.1. The file `$NAMES_MODE` says whether that is slow or
+/// fails, or lists up to two addresses to use instead.
 const LIBRARY: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -20,17 +21,20 @@ const LIBRARY: &str = r#"
 
 int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
     __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
-    if (!host || !strstr(host, ".test")) return real(host, service, hints, found);
+    if (!host || !(strstr(host, ".test") || !strcmp(host, "localhost"))) return real(host, service, hints, found);
+    char mode[16] = "", second[16] = "";
     FILE *file = fopen(getenv("NAMES_MODE"), "r");
-    int mode = fgetc(file);
+    fscanf(file, "%15s %15s", mode, second);
     fclose(file);
-    if (mode == 's') sleep(5);
-    return mode == 'f' ? EAI_AGAIN : real("127.0.0.1", service, hints, found);
+    if (*mode == 's') sleep(5);
+    if (*mode == 'f') return EAI_AGAIN;
+    int error = real(*mode == '1' ? mode : "127.0.0.1", service, hints, found);
+    return error || !*second ? error : real(second, service, hints, &(*found)->ai_next);
 }
 "#;
 
 /// Compiles the library, and returns the variables that load it.
-fn name_servers(cluster: &Cluster) -> Vec<(&'static str, String)> {
+pub(crate) fn name_servers(cluster: &Cluster) -> Vec<(&'static str, String)> {
     let [source, library, mode] = ["names.c", "names.so", "names.mode"].map(|name| cluster.path(name));
     fs::write(&source, LIBRARY).expect("written");
     cluster.in_folder(Command::new("cc")).args("-shared -fPIC -o names.so names.c -ldl").run().succeeds();
@@ -38,11 +42,11 @@ fn name_servers(cluster: &Cluster) -> Vec<(&'static str, String)> {
     vec![("LD_PRELOAD", library.display().to_string()), ("NAMES_MODE", mode.display().to_string())]
 }
 
-fn set_lookups(cluster: &Cluster, mode: &str) {
+pub(crate) fn set_lookups(cluster: &Cluster, mode: &str) {
     fs::write(cluster.path("names.mode"), mode).expect("written");
 }
 
-fn restart_and_write(cluster: &mut Cluster) {
+pub(crate) fn restart_and_write(cluster: &mut Cluster) {
     cluster.kill_all();
     cluster.start_all();
     (0..cluster.nodes.len()).for_each(|index| cluster.wait_ready(index));
