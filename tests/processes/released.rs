@@ -2,6 +2,7 @@
 
 #[path = "../released/f014c14/client.rs"]
 mod first;
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../released/1158ab4/client.rs"]
 mod fourth;
 #[path = "../released/35f2d7e/client.rs"]
