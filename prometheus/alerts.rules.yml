@@ -359,7 +359,6 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#proposalsfailing'
       - alert: StatesDiffer
         expr: max by (job, cluster, namespace, service) (quartermaster_state_differs) == 1
-        for: 5m
         labels: { severity: critical }
         annotations:
           summary: The nodes' states differ at the same journal position

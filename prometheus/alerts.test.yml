@@ -754,7 +754,7 @@ tests:
       - { series: 'quartermaster_state_differs{job="quartermaster",cluster="good",instance="n1"}', values: '0x20' }
     alert_rule_test:
       - { eval_time: 5m, alertname: StatesDiffer }
-      - eval_time: 15m
+      - eval_time: 6m
         alertname: StatesDiffer
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }

@@ -360,8 +360,8 @@ MUTANTS = [
     Mutant(
         "the leader takes a follower that lost what it had acknowledged",
         "crates/replica/src/peers/rollback_guard.rs",
-        "        let reverted = known.is_some_and(|known| missing <= known);",
-        "        let reverted = known.is_some_and(|known| missing <= known) && false;",
+        "    known.is_some_and(|known| missing <= known)",
+        "    known.is_some_and(|known| missing <= known) && false",
         [["--lib", "peers"]],
     ),
     Mutant(
@@ -396,7 +396,7 @@ MUTANTS = [
     ),
     Mutant(
         "the log is purged beyond what is flushed",
-        "crates/replica/src/node/background.rs",
+        "crates/replica/src/node/purge.rs",
         "purge_log(upto.min(flushed))",
         "purge_log(upto.max(flushed))",
         [["-p", "quartermaster-replica", "--lib"]],

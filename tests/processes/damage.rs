@@ -211,7 +211,7 @@ fn the_leader_rejects_a_rolled_back_disk() {
         let leader_log = cluster.nodes[leader].log_text()[from..].to_owned();
         let victim_log = cluster.nodes[victim].log_text()[own..].to_owned();
         let down = victim_log.contains("disk was rolled back") && victim_log.contains("cannot continue");
-        if down || leader_log.contains("the peer has lost log entries") { Ok(()) } else { Err(tail(&victim_log)) }
+        if down || leader_log.contains("its disk was rolled back") { Ok(()) } else { Err(tail(&victim_log)) }
     });
     cluster.report("SINCE", 1);
 

@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::wait_for;
+use quartermaster_testkit::{wait_for, wait_for_text};
 
+use crate::backups::rescue;
 use crate::files::copy;
 use crate::formation::HOSTS;
 use crate::harness::Cluster;
@@ -163,4 +164,45 @@ fn a_clone_of_a_running_member_does_not_start() {
     clone.start();
     clone.wait_for_exit().fails();
     clone.wait_for_log("disk was rolled back");
+}
+
+#[test]
+fn writes_that_a_rolled_back_majority_lost_are_reported_and_can_be_rescued() {
+    let mut cluster = Cluster::licensed(3);
+    let used = |cluster: &Cluster, index| cluster.get(index, "/api/v1/slaves/S")["used_bytes"].clone();
+    cluster.report("S", 1);
+    cluster.wait_until_equal();
+    cluster.nodes.iter_mut().for_each(stop);
+    for node in &cluster.nodes[..2] {
+        copy(&node.data, &node.data.with_extension("old"));
+    }
+    cluster.start_all();
+    cluster.report("S", 1_000);
+    cluster.wait_until_equal();
+    cluster.nodes.iter_mut().for_each(stop);
+
+    for node in &mut cluster.nodes[..2] {
+        replace_data(node, &node.data.with_extension("old"));
+        node.start();
+    }
+    cluster.wait_ready(0);
+    cluster.wait_ready(1);
+    cluster.report("S", 5);
+    cluster.nodes[2].start();
+    cluster.nodes[2].wait_for_exit().fails();
+    cluster.nodes[2].wait_for_log("Conflicting histories");
+
+    for node in &cluster.nodes[..2] {
+        cluster.run_at(node, "status").exits(5).prints("node n3 is rejected: its history differs");
+        cluster.run_at(node, "journal verify").exits(5).prints("the nodes' journals differ");
+        wait_for_text("quartermaster_state_differs 1", || node.scrape());
+    }
+    assert_eq!(used(&cluster, 0), 6);
+
+    // These are the steps of the runbook.
+    cluster.kill_all();
+    assert!(cluster.nodes[2].data.join("conflict").exists());
+    rescue(&cluster, &cluster.nodes[2].data).run().succeeds();
+    cluster.restart(2);
+    assert_eq!(used(&cluster, 2), 1_001);
 }

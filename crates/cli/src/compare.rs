@@ -55,7 +55,17 @@ pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failur
         nodes.push(node);
     }
     let digests: Vec<&str> = nodes.iter().filter_map(|node| node.digest.as_deref()).collect();
-    let same = digests.windows(2).all(|pair| pair[0] == pair[1]);
+
+    // A shorter journal may be lagging or may have lost records. Only the nodes can tell, from their log positions.
+    let differing: Vec<&str> =
+        members.iter().filter(|member| member.state_differs).map(|member| &*member.name).collect();
+    let same = differing.is_empty() && digests.windows(2).all(|pair| pair[0] == pair[1]);
+    let extent = if differing.is_empty() {
+        format!(" up to record {seq}")
+    } else {
+        format!(": node {} disagrees with {}", cluster.node, differing.join(", "))
+    };
+
     let summary = match digests.len() {
         _ if !same => "the nodes' journals differ".to_owned(),
         count if count == nodes.len() => "all nodes have the same journal".to_owned(),
@@ -66,13 +76,13 @@ pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failur
         if context.out.is_csv() {
             csv::csv(&nodes, &NODES)
         } else {
-            format!("{}{summary} up to record {seq}\n", print::table(&nodes, &NODES))
+            format!("{}{summary}{extent}\n", print::table(&nodes, &NODES))
         }
     })?;
     match (same, problems.is_empty()) {
         (true, true) => Ok(()),
         (true, false) => Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster status")),
-        (false, _) => Err(Failure::unhealthy(summary)),
+        (false, _) => Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operations.md")),
     }
 }
 

@@ -365,7 +365,7 @@ pub const ALL: &[Metric] = &[
     recorded(PROPOSAL_DURATION, Histogram, "Time from proposing a write to applying it on this node."),
     recorded(APPLY_DURATION, Histogram, "Time taken to apply one batch of committed entries."),
     recorded(APPLY_BATCH, Histogram, "Number of records produced by one batch of committed entries."),
-    recorded(STATE_DIFFERS, Gauge, "Whether this node's state differs from another node's at the same record."),
+    recorded(STATE_DIFFERS, Gauge, "Whether this node's journal or state differs from another node's."),
     recorded(CLUSTER_TIME_AHEAD, Gauge, "Cluster time minus this node's wall clock."),
     recorded(CLOCK_SKEW, Gauge, "Largest wall clock difference between this node and any other."),
     scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),

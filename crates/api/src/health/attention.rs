@@ -3,7 +3,7 @@
 use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
-use super::{backup_error, disk, furthest, next_upgrade_step, time_problem, why_not_working};
+use super::{backup_error, disk, furthest, is_rejected, next_upgrade_step, time_problem, why_not_working};
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
 /// always in flight.
@@ -104,16 +104,11 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if let Some(text) = time_problem(cluster) {
         add("time_not_set", text, "check the nodes' clocks first");
     }
-    for rejected in &cluster.rejected_nodes {
-        let member = cluster.members.iter().find(|member| member.id == rejected.id);
-        let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
-        let step = "stop the node and check its log; then restart it with its original disk and the \
-                    cluster's current version, or replace it";
-        add("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step);
+    for (kind, text, step) in conflicts(cluster) {
+        add(kind, text, step);
     }
     let applied = furthest(cluster);
-    let is_rejected = |member: &Member| cluster.rejected_nodes.iter().any(|rejected| rejected.id == member.id);
-    for member in cluster.members.iter().filter(|member| !is_rejected(member)) {
+    for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
         let name = &member.name;
         if let Some(since) = member.down_since {
             add("node_down", format!("node {name} has been down since {}", time(since)), START);
@@ -144,6 +139,33 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         }
     }
     items
+}
+
+/// Returns the kind, text and next step for each node whose data conflicts with that of the responding node.
+fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
+    const RESTORE: &str = "stop the node and check its log; then restart it with its original disk and the \
+        cluster's current version, or replace it";
+    const CHOOSE: &str = "delete no data yet, because either side may hold the only copy of some writes; see \
+        \"Conflicting histories\" in docs/operations.md";
+
+    let mut found = Vec::new();
+    for rejected in &cluster.rejected_nodes {
+        let member = cluster.members.iter().find(|member| member.id == rejected.id);
+        let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
+        let step = if member.is_some_and(|member| member.state_differs) { CHOOSE } else { RESTORE };
+        found.push(("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step));
+    }
+
+    for member in &cluster.members {
+        if member.state_differs && !is_rejected(cluster, member) {
+            found.push((
+                "state_differs",
+                format!("the state of node {} differs from this node's", member.name),
+                CHOOSE,
+            ));
+        }
+    }
+    found
 }
 
 /// Returns a warning if a member's lookups of its peers fail or are slow.

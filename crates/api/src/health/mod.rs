@@ -23,7 +23,7 @@ impl Voters {
     pub fn of(cluster: &Cluster) -> Voters {
         let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
         let up = || voters().filter(|member| is_up(member));
-        let working = up().filter(|member| why_not_working(member).is_none()).count();
+        let working = up().filter(|member| why_not_working(member).is_none() && !is_rejected(cluster, member)).count();
         Voters { all: voters().count(), up: up().count(), working }
     }
 
@@ -40,6 +40,10 @@ pub const fn has_leader(cluster: &Cluster) -> bool {
 
 pub const fn is_up(member: &Member) -> bool {
     member.applied_seq.is_some() && member.down_since.is_none()
+}
+
+fn is_rejected(cluster: &Cluster, member: &Member) -> bool {
+    cluster.rejected_nodes.iter().any(|rejected| rejected.id == member.id)
 }
 
 /// Returns why a responding member does not acknowledge writes. Missing information is not treated as a problem.

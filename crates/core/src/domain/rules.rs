@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -150,5 +150,9 @@ predicates! {
         requires_founding_mark,
         /// A node whose disk is full may drop usage records before their retention ends.
         drops_usage_when_full,
+    }
+    RULES_9 {
+        /// Peers must send a summary of their log and journal.
+        requires_history_summaries,
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use super::journal::{Position, Unreadable};
 use super::kept_checkpoints;
 use crate::node::shared::Shared;
+use crate::node::tasks::stop_on_panic;
 use crate::types::Phase;
 use crate::{ignore, metrics};
 
@@ -44,7 +45,7 @@ pub struct FlushPolicy {
     /// The maximum interval between checkpoints, provided that any entries were applied.
     pub checkpoint: Duration,
     /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is
-    /// purged when it reaches twice this size.
+    /// purged when it reaches twice this size, or three times if a slow follower still needs the entries.
     pub keep_log_bytes: u64,
     /// True if the oldest bulk records may be dropped before their retention period ends when the disk is nearly full.
     pub drop_when_full: bool,
@@ -121,7 +122,9 @@ impl Flusher {
             extra: Extra::from_now(shared),
             checkpoint: None,
         };
-        let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(move || worker.run(&orders))?;
+        let supervised = Arc::clone(shared);
+        let run = move || stop_on_panic(&supervised, "write-behind", || worker.run(&orders));
+        let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(run)?;
         *shared.flusher.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
         Ok(())
     }
@@ -320,7 +323,7 @@ impl Worker {
     fn write_checkpoint(&mut self) {
         self.extra = Extra::from_now(&self.shared);
         let shared = Arc::clone(&self.shared);
-        let work = move || {
+        let write = |shared: &Shared| {
             let frozen = shared.published.newest();
             if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
                 // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
@@ -344,6 +347,7 @@ impl Worker {
                 Err(error) => shared.fail(&format!("cannot write a checkpoint: {error}")),
             }
         };
+        let work = move || stop_on_panic(&shared, "checkpoint", || write(&shared));
         match std::thread::Builder::new().name("checkpoint".to_owned()).spawn(work) {
             Ok(thread) => self.checkpoint = Some(thread),
             Err(error) => tracing::warn!(%error, "cannot start a thread for a checkpoint; will retry"),

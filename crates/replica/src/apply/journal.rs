@@ -83,6 +83,11 @@ pub(crate) const fn retention(class: Class) -> Retention {
     }
 }
 
+/// Returns the database row for a record.
+pub(crate) fn row(stored: &Stored) -> Row<'_> {
+    Row { seq: stored.seq, retention: retention(stored.class), parts: [&stored.digest, &stored.bytes] }
+}
+
 /// Converts a database row to the record that it holds.
 ///
 /// # Errors
@@ -200,11 +205,7 @@ impl Journal {
             let tail = self.tail();
             (tail.chunks.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
         };
-        let rows = chunks.iter().flat_map(|chunk| &chunk.rows).map(|stored| Row {
-            seq: stored.seq,
-            retention: retention(stored.class),
-            parts: [stored.digest.as_slice(), stored.bytes.as_ref()],
-        });
+        let rows = chunks.iter().flat_map(|chunk| &chunk.rows).map(row);
         self.with_db(|db| db.append(rows, &[(POSITION_KEY, &position.encode())]))?;
         self.tail().forget(chunks.len());
         Ok(position)

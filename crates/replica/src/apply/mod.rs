@@ -2,6 +2,7 @@
 //! those records.
 
 pub(crate) mod backup;
+pub(crate) mod delta;
 pub(crate) mod flusher;
 mod forecast;
 pub(crate) mod journal;

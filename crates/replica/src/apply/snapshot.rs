@@ -12,6 +12,7 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::async_runtime::WatchReceiver;
 
 use super::journal::Position;
+use super::retention;
 use super::state::{self, AppliedState, Unloadable};
 use crate::metrics;
 use crate::node::shared::Shared;
@@ -27,6 +28,8 @@ pub(crate) struct Snapshots {
     index: Mutex<Option<u64>>,
     /// The files of the newest snapshot, which are kept only briefly.
     current: Mutex<Option<Arc<(OwnedDir, Meta)>>>,
+    /// The last log entry in the snapshot that this process installed last.
+    installed: Mutex<Option<u64>>,
     next: AtomicU64,
 }
 
@@ -47,6 +50,12 @@ impl Snapshots {
     /// A peer that needs a snapshot gets a new one.
     pub(crate) fn release(&self) {
         lock(&self.current).take();
+    }
+
+    /// Returns the index of the last log entry in the snapshot that this process installed last.
+    #[must_use]
+    pub(crate) fn installed(&self) -> Option<u64> {
+        *lock(&self.installed)
     }
 
     /// Returns the index of the last log entry in the newest snapshot.
@@ -115,7 +124,8 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     };
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
     let meta = current.1.clone();
-    let files = SnapshotFiles::temporary(dir);
+    let mut files = SnapshotFiles::temporary(dir);
+    files.delta = Some(super::delta::send);
     let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
     let snapshot = linked.await.map_err(io::Error::other)??;
     Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot }))
@@ -135,14 +145,25 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Verifies the checksums of a received snapshot before it is passed to openraft, because an error during installation
-/// would stop this node.
+/// Verifies the checksums of a full snapshot, and that it continues this node's journal. This happens before the
+/// snapshot is passed to openraft, because an error during installation would stop this node.
 ///
 /// # Errors
-/// Fails with a description of the damage.
-pub(crate) async fn verify(dir: PathBuf) -> io::Result<()> {
-    match tokio::task::spawn_blocking(move || StateDb::verify_files(&dir)).await? {
-        Ok(()) => Ok(()),
+/// Fails with a description of the damage or the conflict.
+pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
+    let heads = shared.published.newest().state.heads;
+    let read = move || {
+        StateDb::verify_files(&dir)?;
+        let db = StateDb::open_read_only(&dir)?;
+        match db.get(heads.seq)? {
+            Some(row) => Ok(row.bytes.starts_with(&heads.digest())),
+            None => Ok(heads.seq <= retention::dropped(&db)?),
+        }
+    };
+
+    match tokio::task::spawn_blocking(read).await? {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(io::Error::other(format!("the snapshot does not contain this node's record {}", heads.seq))),
         Err(StoreError::Damaged { what, detail, .. }) => {
             Err(io::Error::other(format!("the sender's {what} is damaged: {detail}")))
         }
@@ -165,6 +186,10 @@ pub(crate) fn install(
     let (loaded, position) = {
         let db = StateDb::open(&files.dir)?;
         let (loaded, position, _) = state::load(&db, |_, _| {})?;
+        // Replaying a record verifies the checkpoint before it, but there may have been none to replay.
+        if db.get(position.seq)?.is_some_and(|row| !row.bytes.starts_with(&loaded.ledger.state.journal_digest())) {
+            return Err(Unloadable::Damaged("the snapshot's state does not match its last record".to_owned()));
+        }
         (loaded, position)
     };
     check(shared, expected, &loaded, &position)?;
@@ -175,6 +200,7 @@ pub(crate) fn install(
         Ok::<_, StoreError>((db, position.clone()))
     })?;
     shared.flusher.mark_flushed(&position);
+    *lock(&shared.snapshots.installed) = position.log.map(|log| log.index);
     histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
     tracing::info!(seq = position.seq, took = ?begun.elapsed(), "snapshot installed");
     Ok((loaded, position))

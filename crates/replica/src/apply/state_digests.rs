@@ -58,7 +58,7 @@ impl StateDigests {
         match common {
             Some((seq, true)) if known.differing.insert(node) => {
                 tracing::error!(
-                    "the state at record {seq} differs from that of node {node}: one of the two nodes must be replaced"
+                    "the state at record {seq} differs from that of node {node}; `quartermaster status` shows the next step"
                 );
             }
             Some((_, false)) => _ = known.differing.remove(&node),
@@ -71,10 +71,10 @@ impl StateDigests {
         self.lock().differing.retain(|&node| is_member(node));
     }
 
-    /// Returns true if another node's state differs from this one's.
+    /// Returns true if the state of `node` differs from this node's.
     #[must_use]
-    pub(crate) fn differ(&self) -> bool {
-        !self.lock().differing.is_empty()
+    pub(crate) fn differs_from(&self, node: u64) -> bool {
+        self.lock().differing.contains(&node)
     }
 }
 
@@ -87,15 +87,15 @@ mod tests {
         let digests = StateDigests::default();
         digests.lock().digests.extend([(10, [1; 32]), (20, [2; 32])]);
         digests.compare(2, &[(9, [9; 32]), (10, [1; 32])]);
-        assert!(!digests.differ());
+        assert!(!digests.differs_from(2));
         digests.compare(2, &[(10, [2; 32])]);
-        assert!(digests.differ());
+        assert!(digests.differs_from(2));
         digests.compare(2, &[(10, [2; 32]), (20, [2; 32]), (30, [3; 32])]);
-        assert!(!digests.differ());
+        assert!(!digests.differs_from(2));
         digests.compare(3, &[(20, [1; 32])]);
         digests.keep(|node| node == 3);
-        assert!(digests.differ());
+        assert!(digests.differs_from(3));
         digests.keep(|node| node == 2);
-        assert!(!digests.differ());
+        assert!(!digests.differs_from(3));
     }
 }

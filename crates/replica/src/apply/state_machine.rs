@@ -212,6 +212,15 @@ impl Machine {
     }
 }
 
+impl Drop for Machine {
+    fn drop(&mut self) {
+        // openraft notices the end of this task only when it next has entries to apply.
+        if thread::panicking() {
+            self.shared.fail("the state machine task panicked; see the log for the cause");
+        }
+    }
+}
+
 /// An error while applying a log entry. This is fatal for the node.
 #[derive(Debug, thiserror::Error)]
 enum EntryError {

@@ -121,7 +121,7 @@ pub(crate) fn verify_database(
 }
 
 /// The state of both hash chains during verification.
-struct Chains {
+pub(super) struct Chains {
     heads: Heads,
     /// The rules version in effect after the last record.
     rules: u32,
@@ -152,9 +152,20 @@ impl Chains {
         }
     }
 
-    fn take(&mut self, stored: &Stored) -> Result<(), Broken> {
+    /// Continues from a position that is already trusted.
+    pub(super) fn resume(heads: Heads, rules: u32, droppable: u64) -> Chains {
+        Chains { heads, rules, ..Chains::new(droppable) }
+    }
+
+    /// Returns the position of the last verified record.
+    pub(super) const fn seq(&self) -> u64 {
+        self.heads.seq
+    }
+
+    /// Verifies the next record.
+    pub(super) fn take(&mut self, stored: &Stored) -> Result<(), Broken> {
         let seq = stored.seq;
-        let missing = seq - self.heads.seq - 1;
+        let missing = seq.checked_sub(self.heads.seq + 1).ok_or(Broken::Misplaced(seq))?;
         if missing > 0 {
             if seq - 1 > self.droppable {
                 return Err(Broken::Missing(self.heads.seq.max(self.droppable) + 1));

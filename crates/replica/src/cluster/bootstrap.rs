@@ -24,7 +24,7 @@ use super::clock;
 use super::members::system;
 use crate::Unavailable;
 use crate::log::LogStore;
-use crate::node::background;
+use crate::node::purge;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::{ATTEMPT_TIMEOUT, StartError};
 use crate::store::durable;
@@ -137,7 +137,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
 async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
     let index = shared.published.newest().index();
     while shared.phase.borrow().runs() {
-        if background::renew_snapshot(shared, raft).await && shared.snapshots.index() >= Some(index) {
+        if purge::renew_snapshot(shared, raft).await && shared.snapshots.index() >= Some(index) {
             break;
         }
     }

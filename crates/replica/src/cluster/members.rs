@@ -227,7 +227,7 @@ pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
     let acked = metrics.heartbeat.as_ref().and_then(|acked| acked.get(&node).copied().flatten());
     let responds = acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_statuses.is_live(node);
     let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
-    node == shared.node || (responds && !hangs)
+    node == shared.node || (responds && !hangs && shared.peers.history().allows_raft(node).is_ok())
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.

@@ -15,6 +15,7 @@ mod reader;
 pub(crate) mod recovery;
 pub(crate) mod state;
 mod sync_times;
+mod weak;
 mod writer;
 
 use std::fmt;
@@ -31,6 +32,7 @@ pub use reader::LogReader;
 use recovery::WalEntry;
 use state::SharedLog;
 pub use sync_times::SyncTimes;
+pub(crate) use weak::WeakLog;
 use writer::{Change, Completion, Job, LogWriter};
 
 use super::types::TypeConfig;
@@ -228,6 +230,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if state::next_index(last_log_id) >= state::next_index(self.shared.view().last) {
             return Ok(());
         }
+        // Peers compare their histories before they exchange entries, so this is only the last line of defense.
+        if state::next_index(last_log_id) < state::next_index(self.shared.view().committed) {
+            return Err(io::Error::other("the leader's log conflicts with entries that this node has committed"));
+        }
         self.writer.wait(|done| Job::Truncate { to: last_log_id, done }).await
     }
 
@@ -253,11 +259,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 impl LogHandle {
-    /// Returns a function that reports whether the log has entries. Unlike a handle, it does not keep the database
-    /// open.
-    pub(crate) fn entries_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
-        let shared = Arc::downgrade(&self.shared);
-        move || shared.upgrade().is_some_and(|shared| shared.view().last.is_some())
+    /// Returns a reference that does not keep the database open.
+    pub(crate) fn downgrade(&self) -> WeakLog {
+        WeakLog(Arc::downgrade(&self.shared))
     }
 
     /// Returns the counters.

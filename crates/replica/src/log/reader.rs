@@ -36,7 +36,7 @@ impl LogReader {
 
     /// Returns the entries in a range: all of them, or as many as fit into one read. Entries that are purged or not yet
     /// appended are omitted, but a gap is an error.
-    fn read(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
+    pub(super) fn read(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
         loop {
             let (start, end, truncations) = {
                 let view = self.shared.view();

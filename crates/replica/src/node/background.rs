@@ -1,4 +1,4 @@
-//! A node's background tasks, which track the leader, advance cluster time, poll peer status and limit disk usage.
+//! A node's background tasks, which track the leader, advance cluster time and poll peer status.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,7 +15,6 @@ use crate::cluster::clock::TimeStatus;
 use crate::cluster::election;
 use crate::cluster::members::{is_live, system};
 use crate::ignore;
-use crate::log::LogHandle;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
@@ -42,11 +41,6 @@ const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Time that a stopping node waits for pending writes, and then for its successor (plus the time of an election).
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of log entries that a purge keeps. An idle cluster's entries are so small that the byte limit alone
-/// would keep them for months.
-const MAX_KEPT_ENTRIES: u64 = 500_000;
-/// Time to wait for a snapshot before postponing the purge that depends on it.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Keeps [`Shared::leadership`] up to date.
 pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
@@ -240,51 +234,4 @@ fn is_reached_by_majority(shared: &Shared) -> bool {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
     let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER);
     voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
-}
-
-/// Takes a snapshot and purges the log whenever it holds twice as many bytes or entries as should be kept. The newest
-/// entries are kept for lagging followers.
-pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        let live = log.live_bytes();
-        let (purged, applied) = (log.purged().map_or(0, |log| log.index), *shared.published.applied().borrow());
-        let by_bytes = (live > keep.saturating_mul(2)).then(|| shared.counters.purge_to(keep, live)).flatten();
-        let by_number = (applied > purged + 2 * MAX_KEPT_ENTRIES).then(|| applied - MAX_KEPT_ENTRIES);
-        let Some(upto) = by_bytes.max(by_number) else { continue };
-        if !renew_snapshot(&shared, &raft).await {
-            continue;
-        }
-        // Never purge beyond the flushed position: after a crash, later records are rebuilt from the log.
-        let flushed = *shared.flusher.flushed.borrow();
-        if raft.trigger().purge_log(upto.min(flushed)).await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Takes a new snapshot so that the log can be purged. Returns false on timeout.
-pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
-    let before = shared.snapshots.index();
-    if raft.trigger().snapshot().await.is_err() {
-        return false;
-    }
-    let fresh = async {
-        while shared.snapshots.index() == before {
-            sleep(EFFECT_TIMEOUT).await;
-        }
-    };
-    // openraft learns of the snapshot with a short delay, and ignores a purge beyond the last snapshot it knows.
-    timeout(SNAPSHOT_TIMEOUT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
-}
-
-/// Waits until openraft knows about the newest snapshot. Returns false on timeout.
-async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
-    let wanted = shared.snapshots.index();
-    let known = async {
-        while raft.metrics().borrow_watched().snapshot.map(|log| log.index) < wanted {
-            sleep(EFFECT_TIMEOUT).await;
-        }
-    };
-    timeout(SNAPSHOT_TIMEOUT, known).await.is_ok()
 }

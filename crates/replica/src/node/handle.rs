@@ -1,10 +1,12 @@
 //! The handle to a replica. The replica runs on its own thread, so that request handling cannot delay Raft heartbeats.
 
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use openraft::async_runtime::WatchReceiver;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -21,6 +23,7 @@ use super::shared::Shared;
 use super::start::{self, Options, Running};
 use super::stats;
 use super::stats::Stats;
+use super::tasks::panic_message;
 use crate::apply::backup::{self, BackupFiles};
 use crate::apply::maintenance;
 use crate::cluster::clock::wall;
@@ -98,7 +101,12 @@ impl Cluster {
     ) -> Option<oneshot::Sender<()>> {
         let phase = Arc::clone(&self.phase);
         let running = match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => Box::pin(start::start(options, listener, phase, &self.shared)).await,
+            Ok(listener) => {
+                let starting = AssertUnwindSafe(Box::pin(start::start(options, listener, phase, &self.shared)));
+                starting.catch_unwind().await.unwrap_or_else(|panic| {
+                    Err(start::StartError::Other(format!("the start panicked: {}", panic_message(&*panic))))
+                })
+            }
             Err(error) => Err(start::StartError::Other(format!("cannot listen for peers: {error}"))),
         };
         let running: Option<Running> = match running {
@@ -107,8 +115,11 @@ impl Cluster {
                 Some(running)
             }
             Err(reason) => {
-                tracing::error!("{reason}");
-                self.phase.send_replace(Phase::Failed(reason.to_string()));
+                let failed = Phase::Failed(reason.to_string());
+                if *self.phase.borrow() != failed {
+                    tracing::error!("{reason}");
+                    self.phase.send_replace(failed);
+                }
                 None
             }
         };
@@ -408,6 +419,7 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
                 .filter(|_| shared.peer_statuses.is_live(id))
                 .map(Duration::from_micros),
             health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
+            state_differs: shared.differs_from(id),
             obstacles: crate::types::Obstacles::of(shared, id),
             build: if own { Some(shared.build()) } else { last_status.and_then(|heard| heard.build) },
         }

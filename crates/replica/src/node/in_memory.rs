@@ -174,6 +174,7 @@ impl InMemory {
             applied_seq: state.heads.seq,
             digest: state.journal_digest(),
             members: vec![MemberStatus {
+                state_differs: false,
                 round_trip: None,
                 health: None,
                 obstacles: crate::types::Obstacles::default(),

@@ -31,6 +31,11 @@ pub(super) struct Opened {
 /// Opens the databases and replays the journal up to its last flushed position. This function blocks.
 fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
     let dirs = Dirs { root: options.dir.clone() };
+    let first = FirstCommand::read(&dirs, &options.cluster)?;
+    if first.as_ref().is_some_and(FirstCommand::restores) {
+        // A rescued node starts a new cluster, to which the old cluster's verdict does not apply.
+        crate::ignore(std::fs::remove_file(dirs.conflict()));
+    }
     history::check_no_conflict(&dirs)?;
     addresses::recall_addresses(&options.dir);
 
@@ -41,7 +46,6 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
         phase.send_replace(Phase::Replaying { done, total });
     };
     let (applied_state, position, replayed) = state::load(&db, progress).map_err(StartError::other)?;
-    let first = FirstCommand::read(&dirs, &options.cluster)?;
     let held = &applied_state.ledger.state.cluster_id;
     let expected = options.cluster.as_str();
     if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {

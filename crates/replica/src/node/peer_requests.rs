@@ -1,16 +1,19 @@
 //! Handles requests from peers. This connects the peer transport to the rest of the replica.
 
+use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use openraft::alias::SnapshotOf;
 use openraft::base::BoxStream;
+use tokio::sync::mpsc;
 
 use super::shared::{Raft, Shared};
 use crate::Unavailable;
-use crate::apply::snapshot;
+use crate::apply::{delta, snapshot};
 use crate::cluster::election::Elections;
-use crate::cluster::{clock, clock_sync, members};
+use crate::cluster::{clock, clock_sync, history, members};
 use crate::log::LogHandle;
 use crate::peers::messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
@@ -18,7 +21,7 @@ use crate::peers::messages::{
 };
 use crate::peers::{RequestHandler, Stopped};
 use crate::read::leadership;
-use crate::types::{NodeHealth, Obstacles, OwnedDir, SnapshotFiles, TypeConfig};
+use crate::types::{DeltaBase, NodeHealth, Obstacles, Phase, SnapshotFiles, TypeConfig};
 use crate::write::batcher::Attempt;
 
 /// The handler of peer requests.
@@ -35,6 +38,10 @@ impl PeerRequests {
     }
 
     fn raft(&self) -> Result<&Raft, Stopped> {
+        // openraft is shut down a moment later, and must not vote in the meantime.
+        if let Phase::Failed(reason) = &*self.shared.phase.borrow() {
+            return Err(Stopped(reason.clone()));
+        }
         self.shared.raft().ok_or_else(|| Stopped("it is starting".to_owned()))
     }
 
@@ -69,7 +76,7 @@ impl PeerRequests {
         }
     }
 
-    async fn propose(&self, from: u64, intents: Vec<bytes::Bytes>) -> PeerReply {
+    async fn propose(&self, from: u64, intents: Vec<Bytes>) -> PeerReply {
         if !self.shared.leads() {
             return self.not_leader();
         }
@@ -87,27 +94,6 @@ impl PeerRequests {
             None => PeerReply::Busy,
         }
     }
-}
-
-/// Verifies and installs a snapshot, and removes what is left of its files.
-async fn install_snapshot(
-    raft: Raft,
-    vote: Vote,
-    meta: SnapshotMeta,
-    files: SnapshotFiles,
-) -> Result<SnapshotResponse, Stopped> {
-    let dir = files.dir.clone();
-    if let Err(reason) = snapshot::verify(dir.clone()).await {
-        tracing::warn!(%reason, "rejected a snapshot");
-        drop(OwnedDir(dir));
-        return Err(Stopped(reason.to_string()));
-    }
-    let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
-    let response = raft.install_full_snapshot(vote, snapshot).await;
-    let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
-    // Installing a snapshot moves its files, but they remain if openraft no longer needed the snapshot.
-    drop(OwnedDir(dir));
-    Ok(response)
 }
 
 /// Converts the result of a membership change into the reply for the node that requested it.
@@ -151,6 +137,13 @@ impl RequestHandler for PeerRequests {
             Ok(raft) => raft,
             Err(stopped) => return Box::pin(futures_util::stream::iter([Err(stopped)])),
         };
+
+        let shared = Arc::clone(&self.shared);
+        let log = self.log.clone();
+        let requests = requests.take_while(move |request| {
+            let entries = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
+            std::future::ready(history::accepts_entries(&shared, &log, &request.vote, entries))
+        });
         Box::pin(raft.stream_append(requests).map(|result| result.map_err(|fatal| Stopped(fatal.to_string()))))
     }
 
@@ -172,9 +165,30 @@ impl RequestHandler for PeerRequests {
         meta: SnapshotMeta,
         files: SnapshotFiles,
     ) -> Result<SnapshotResponse, Stopped> {
-        // Spawn a task, so that the files are removed even if the connection closes in the meantime.
-        let installed = tokio::spawn(install_snapshot(self.raft()?.clone(), vote, meta, files)).await;
-        installed.unwrap_or_else(|error| Err(Stopped(error.to_string())))
+        if !history::accepts_entries(&self.shared, &self.log, &vote, meta.last_log_id) {
+            return Err(Stopped("the snapshot conflicts with entries that this node has applied".to_owned()));
+        }
+        if !files.is_verified
+            && let Err(reason) = snapshot::verify(&self.shared, files.dir.clone()).await
+        {
+            tracing::warn!(%reason, "rejected a snapshot");
+            return Err(Stopped(reason.to_string()));
+        }
+
+        let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
+        self.raft()?.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Stopped(fatal.to_string()))
+    }
+
+    fn check_room(&self, bytes: u64) -> io::Result<()> {
+        delta::check_room(&self.shared, bytes)
+    }
+
+    fn delta_base(&self) -> Option<DeltaBase> {
+        delta::base(&self.shared)
+    }
+
+    async fn receive_delta(&self, base: DeltaBase, chunks: mpsc::Receiver<Bytes>) -> io::Result<SnapshotFiles> {
+        delta::receive(Arc::clone(&self.shared), base, chunks).await
     }
 
     async fn call(&self, from: u64, call: PeerCall) -> PeerReply {
@@ -196,6 +210,13 @@ impl RequestHandler for PeerRequests {
             PeerCall::Status => {
                 self.shared.peer_statuses.reached_by(from);
                 self.status()
+            }
+            PeerCall::Compare(theirs) => match self.shared.peers.history().compare(from, &theirs).await {
+                Some(own) => PeerReply::Compared(Box::new(own)),
+                None => PeerReply::Busy,
+            },
+            PeerCall::Includes(theirs) => {
+                PeerReply::Includes(history::includes(&self.shared, &self.log, *theirs).await)
             }
             PeerCall::Build => PeerReply::Build(self.shared.build()),
             PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),

@@ -27,8 +27,8 @@ use crate::cluster::outages::Outages;
 use crate::cluster::peer_status::PeerStatuses;
 use crate::cluster::timing::{Delays, Timing};
 use crate::log::SyncTimes;
-use crate::peers::Peers;
 use crate::peers::messages::Build;
+use crate::peers::{Conflict, Peers};
 use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable::Reads;
@@ -155,6 +155,12 @@ pub(crate) struct Shared {
     pub peer_obstacles: PeerObstacles,
     /// True if this node can make scheduled backups.
     pub has_backup_folder: bool,
+    /// See [`FlushPolicy::drop_when_full`](crate::FlushPolicy::drop_when_full).
+    pub drop_when_full: bool,
+    /// True once this process has caught up with a leader that a majority confirmed.
+    pub has_served: AtomicBool,
+    /// Held while the journal is read for a comparison with a peer.
+    pub history_reads: Arc<tokio::sync::Mutex<()>>,
     pub outages: Outages,
     /// Counters and histograms.
     pub counters: Counters,
@@ -202,6 +208,13 @@ impl Shared {
     pub(crate) fn check_quorum(&self) -> Result<(), Unavailable> {
         let is_cut_off = self.is_unconfirmed.load(Ordering::Relaxed) && stats::quorum_lost(self).is_some();
         if is_cut_off { Err(Unavailable::NoLeader) } else { Ok(()) }
+    }
+
+    /// Returns true if the journal or the state of `node` is known to differ from this node's.
+    #[must_use]
+    pub(crate) fn differs_from(&self, node: u64) -> bool {
+        let conflict = self.peers.history().rejected(|_| true).remove(&node);
+        matches!(conflict, Some(Conflict::Diverged | Conflict::OtherBootstrap)) || self.state_digests.differs_from(node)
     }
 
     /// Returns the measured network latency, excluding disk latency.

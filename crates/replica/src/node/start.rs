@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use openraft::RaftLogReader;
-use openraft::storage::RaftLogStorage;
+use futures_util::FutureExt as _;
 use quartermaster_core::domain::cluster::InitCluster;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::background;
 use super::counters::Counters;
 use super::health::commits::{self, Commits};
 use super::health::handover;
@@ -21,6 +19,8 @@ use super::obstacles::{self, PeerObstacles, busy};
 use super::open::{Opened, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared};
+use super::tasks::supervise;
+use super::{background, purge};
 use crate::apply::backup::Turns;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
 use crate::apply::journal::Journal;
@@ -36,20 +36,16 @@ use crate::cluster::peer_status::PeerStatuses;
 use crate::cluster::timing::Timing;
 use crate::ignore;
 use crate::log::{LogHandle, LogStore, SyncObserver};
-use crate::peers::messages::{PeerCall, PeerReply};
-use crate::peers::{Local, Peers, Security, ServeOptions, Timeouts, log_went_back, serve};
+use crate::peers::{Local, Peers, Security, ServeOptions, Timeouts, serve};
 use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable;
 use crate::read::published_state::{PublishedState, Readers};
-use crate::store::{REPLACE, StateDb, StoreError};
+use crate::store::{StateDb, StoreError};
 use crate::types::{Member, Phase};
 use crate::write::batcher;
 use crate::write::pending::PendingProposals;
 
-/// Time to wait for peers to report what this node has acknowledged. Running peers respond within four round trips,
-/// and nodes that all start at once must not wait long for each other.
-const ACKNOWLEDGED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout of one attempt to catch up or to apply a bootstrap command.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which the replay progress is updated.
@@ -158,8 +154,6 @@ pub(crate) async fn start(
     if restores && handle.last().is_some() {
         bootstrap::make_only_member(&mut log, options.node, &options.member).await.map_err(StartError::other)?;
     }
-    let last = handle.last();
-    let vote = log.get_log_reader().await.read_vote().await.map_err(StartError::other)?;
 
     let (proposals, queue) = batcher::queue();
     let (reads, readers) = linearizable::queue();
@@ -194,6 +188,9 @@ pub(crate) async fn start(
         busy: busy::Busy::default(),
         peer_obstacles: PeerObstacles::default(),
         has_backup_folder: options.has_backup_folder,
+        drop_when_full: options.flush_policy.drop_when_full,
+        has_served: false.into(),
+        history_reads: Arc::default(),
         outages: Outages::new(),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
@@ -207,14 +204,13 @@ pub(crate) async fn start(
     if !restores {
         shared.members_changed(&position.membership);
     }
-    history::announce(&shared, handle.clone());
+    history::announce(&shared, &handle, fresh_run());
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
     ignore(hold.set(Arc::clone(&shared)));
 
     let raft = build_raft(&shared, config, log, Machine::new(Arc::clone(&shared), applied_state, position)).await?;
-    if !restores && let Some(reason) = find_rollback(&shared, vote.as_ref(), last.as_ref()).await {
-        shared.flusher.end(Order::Stop);
-        return Err(StartError::Other(reason));
+    if !restores {
+        check_history(&shared).await?;
     }
     run(shared, raft, handle, listener, first, (queue, readers), options.flush_policy)
 }
@@ -248,31 +244,14 @@ async fn show_progress(shared: Arc<Shared>, last: u64) {
     }
 }
 
-/// Asks the other nodes whether this node's log lacks entries that it has acknowledged to one of them. If so, returns a
-/// message that explains why this node must not start. Nodes that do not respond in time are ignored.
-async fn find_rollback(
-    shared: &Shared,
-    vote: Option<&crate::peers::messages::Vote>,
-    last: Option<&crate::peers::messages::LogId>,
-) -> Option<String> {
-    let published = shared.published.newest();
-    let nodes = published.membership.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node);
-    let deadline = Instant::now() + ACKNOWLEDGED_TIMEOUT;
-    let requests = nodes.map(|node| async move {
-        match shared.peers.call(node, PeerCall::Acknowledged, deadline).await {
-            Ok(PeerReply::Acknowledged(Some(acknowledged))) => Some((node, acknowledged)),
-            Ok(_) | Err(_) => None,
-        }
-    });
-    let answers = futures_util::future::join_all(requests).await;
-    let (node, acknowledged) =
-        answers.into_iter().flatten().find(|(_, acknowledged)| log_went_back(vote, last, acknowledged))?;
-    let ends = last.map_or_else(|| "is empty".to_owned(), |last| format!("ends at entry {}", last.index));
-    Some(format!(
-        "the log {ends}, but this node acknowledged entry {} to node {node}: the disk was rolled back and \
-             acknowledged writes are missing, so the node must not vote; {REPLACE}",
-        acknowledged.last.index
-    ))
+/// Gives the running peers a chance to show that this node has lost data, before it can vote.
+async fn check_history(shared: &Arc<Shared>) -> Result<(), StartError> {
+    history::poll::compare_with_peers(shared).await;
+
+    let Phase::Failed(reason) = shared.phase.borrow().clone() else { return Ok(()) };
+    shared.flusher.end(Order::Stop);
+    shared.journal.close();
+    Err(StartError::Other(reason))
 }
 
 fn run(
@@ -293,29 +272,41 @@ fn run(
         snapshots: shared.dirs.received(),
         timeouts: Timeouts::default(),
     };
-    let serving = tokio::spawn(serve(listener, serving, end));
+    let node = || Arc::clone(&shared);
+    let serving = tokio::spawn(supervise(node(), "peer server", serve(listener, serving, end)));
+
+    let peers = shared.peers.clone();
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn(background::track_leadership(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(background::watch_failure(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(crate::cluster::election::run(Arc::clone(&shared), raft.clone(), log.clone()));
-    tasks.spawn(batcher::run(Arc::clone(&shared), queue));
-    tasks.spawn(linearizable::run(Arc::clone(&shared), log.clone(), readers));
-    tasks.spawn(background::confirm_leader(Arc::clone(&shared)));
-    tasks.spawn(crate::cluster::clock_sync::run(Arc::clone(&shared)));
-    tasks.spawn(background::advance_time(Arc::clone(&shared)));
-    tasks.spawn(background::request_state_digests(Arc::clone(&shared)));
-    tasks.spawn(background::poll_peers(Arc::clone(&shared)));
-    tasks.spawn(background::give_up_unreachable_leadership(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(background::purge(Arc::clone(&shared), raft.clone(), log.clone(), flush_policy.keep_log_bytes));
-    tasks.spawn(crate::cluster::joint::finish(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(crate::apply::sweep::run(Arc::clone(&shared), flush_policy.drop_when_full));
-    tasks.spawn(maintenance::run(Arc::clone(&shared)));
-    tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
-    tasks.spawn(history::stop_on_conflict(Arc::clone(&shared), raft.clone(), log.clone()));
-    tasks.spawn(obstacles::run(Arc::clone(&shared)));
-    tasks.spawn(handover::run(Arc::clone(&shared), raft.clone()));
+    for (name, task) in [
+        // This task ends when openraft does, even after a panic.
+        ("Raft", background::track_leadership(node(), raft.clone()).boxed()),
+        ("replication", async move { peers.replication_panicked().notified().await }.boxed()),
+        ("failure watch", background::watch_failure(node(), raft.clone()).boxed()),
+        ("election", crate::cluster::election::run(node(), raft.clone(), log.clone()).boxed()),
+        ("write batching", batcher::run(node(), queue).boxed()),
+        ("linearizable read", linearizable::run(node(), log.clone(), readers).boxed()),
+        ("leader confirmation", background::confirm_leader(node()).boxed()),
+        ("clock sync", crate::cluster::clock_sync::run(node()).boxed()),
+        ("deadline", background::advance_time(node()).boxed()),
+        ("state digest", background::request_state_digests(node()).boxed()),
+        ("peer status", background::poll_peers(node()).boxed()),
+        ("reachability", background::give_up_unreachable_leadership(node(), raft.clone()).boxed()),
+        ("log purge", purge::run(node(), raft.clone(), log.clone(), flush_policy.keep_log_bytes).boxed()),
+        ("membership", crate::cluster::joint::finish(node(), raft.clone()).boxed()),
+        ("retention", crate::apply::sweep::run(node(), flush_policy.drop_when_full).boxed()),
+        ("maintenance", maintenance::run(node()).boxed()),
+        ("commit watch", commits::watch(node(), raft.clone(), log.clone()).boxed()),
+        ("founding check", history::stop_on_conflict(node(), raft.clone(), log.clone()).boxed()),
+        ("history comparison", history::poll::run(node()).boxed()),
+        ("obstacle", obstacles::run(node()).boxed()),
+        ("handover", handover::run(node(), raft.clone()).boxed()),
+        // This is the only task that is meant to finish.
+        ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
+    ] {
+        tasks.spawn(supervise(node(), name, task));
+    }
+
     shared.phase.send_replace(Phase::CatchingUp);
-    tasks.spawn(become_ready(Arc::clone(&shared), raft.clone(), first));
     Ok(Running { shared, raft, log, ends, serving, tasks })
 }
 
@@ -333,6 +324,7 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
             return;
         }
     }
+    shared.has_served.store(true, Ordering::Relaxed);
     shared.phase.send_if_modified(|phase| {
         let ready = matches!(phase, Phase::CatchingUp);
         if ready {

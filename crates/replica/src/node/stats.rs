@@ -69,8 +69,6 @@ pub struct Stats {
     pub state_sizes: Sizes,
     /// Traffic to and from each peer.
     pub traffic: BTreeMap<u64, Traffic>,
-    /// Peers that have lost log entries that they had acknowledged, and are rejected.
-    pub reverted: Vec<u64>,
     /// True if this node's state differs from another node's.
     pub state_differs: bool,
     /// Number of state database files that are known to be damaged.
@@ -137,8 +135,7 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         log_sizes: log.sizes(),
         state_sizes: shared.journal.with_db(|db| Ok(db.sizes())).unwrap_or_default(),
         traffic: shared.peers.traffic(),
-        reverted: shared.peers.reverted(),
-        state_differs: shared.state_digests.differ(),
+        state_differs: shared.published.newest().membership.nodes().any(|(&node, _)| shared.differs_from(node)),
         damaged_files: shared.maintenance.findings().damage.len() as u64,
         pending_sync: shared.sync_times.pending(),
         ..Stats::default()

@@ -41,7 +41,7 @@ pub struct Status {
     pub clocks_ahead_ms: Option<i64>,
     /// True if cluster time is so far off that an administrator must set it.
     pub must_set_time: bool,
-    /// Explains why this node is not serving, or how its state differs from another node's; `None` if it is healthy.
+    /// Explains why this node is not serving; `None` if it is.
     pub problem: Option<String>,
 }
 
@@ -98,6 +98,8 @@ pub struct MemberStatus {
     pub round_trip: Option<Duration>,
     /// The member's health; `None` if it has not responded recently or its version does not report health.
     pub health: Option<NodeHealth>,
+    /// True if the member's journal or state is known to differ from this node's.
+    pub state_differs: bool,
     /// Other problems that the member has recently reported.
     pub obstacles: crate::types::Obstacles,
 }

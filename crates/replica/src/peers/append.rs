@@ -15,7 +15,9 @@ use tokio::time::{Instant, Sleep};
 
 use super::client::{Peer, Peers, lock};
 use super::framing::{Link, LinkError};
+use super::history::Conflict;
 use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
+use super::rollback_guard::proves_loss;
 
 /// Maximum number of requests in flight on one connection. The receiver's queue has the same size.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
@@ -85,9 +87,9 @@ impl Appender {
     /// Opens the connection if necessary. Connecting continues in the background if the future is dropped, because a
     /// handshake may take longer than a heartbeat's timeout.
     async fn connect(&mut self) -> Result<(), LinkError> {
-        if lock(&self.peer.rollback_guard).reverted() {
+        if let Err(conflict) = self.peer.history.allows_raft(self.peer.node) {
             self.open = None;
-            return Err(LinkError::Reverted);
+            return Err(conflict);
         }
         if self.open.as_mut().is_some_and(|open| open.catch_up(&self.peer).is_ok()) {
             return Ok(());
@@ -117,8 +119,8 @@ impl OpenLink {
     /// Reads responses that arrived after their session ended. An error means that the connection is unusable.
     fn catch_up(&mut self, peer: &Peer) -> Result<(), LinkError> {
         while let Some(appended) = self.link.reader.expect::<Appended>().now_or_never() {
-            if let (_, Err(LinkError::Reverted)) = self.take_answer(peer, appended?)? {
-                return Err(LinkError::Reverted);
+            if let (_, Err(conflict @ LinkError::Conflict(_))) = self.take_answer(peer, appended?)? {
+                return Err(conflict);
             }
         }
         if Instant::now() > self.deadline() || self.unanswered.len() >= MAX_IN_FLIGHT {
@@ -134,6 +136,7 @@ impl OpenLink {
     }
 
     fn send(&mut self, peer: &Peer, session: u64, request: AppendRequest) -> Result<(), LinkError> {
+        peer.history.allows_raft(peer.node)?;
         if self.unanswered.is_empty() {
             self.last_answer = Instant::now();
         }
@@ -165,7 +168,10 @@ impl OpenLink {
             peer.record_round_trip(left.elapsed());
         }
         let answer = match appended.result {
-            Ok(result) if sent.goes_back(peer, &result) => Err(LinkError::Reverted),
+            Ok(result) if sent.goes_back(peer, &result) => {
+                peer.history.suspend(peer.node, Conflict::LostEntries);
+                Err(LinkError::Conflict(Conflict::LostEntries))
+            }
             Ok(result) => Ok(result),
             Err(reason) => Err(LinkError::Io(reason)),
         };
@@ -188,16 +194,7 @@ impl SentRequest {
             Err(StreamAppendError::Conflict(missing)) => Some(*missing),
             Err(StreamAppendError::HigherVote(_)) => None,
         };
-        let Some(missing) = missing else { return guard.reverted() };
-        if guard.record_missing(self.known, missing) {
-            tracing::error!(
-                node = peer.node,
-                %missing,
-                "the peer has lost log entries that it had acknowledged: its disk was wiped or restored from an older \
-                     copy. The peer will be rejected; replace it with `quartermaster cluster prepare --replace HOST`"
-            );
-        }
-        guard.reverted()
+        missing.is_some_and(|missing| proves_loss(self.known, missing))
     }
 }
 
@@ -240,6 +237,16 @@ impl<S> Session<'_, S>
 where
     S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
 {
+    /// Ends the session and closes the connection, which discards the requests in flight. Returns the last item.
+    pub(super) fn abort(&mut self) -> Option<Result<AppendResult, LinkError>> {
+        if self.ended {
+            return None;
+        }
+        self.ended = true;
+        self.appender.break_off();
+        Some(Err(LinkError::Slow("catching up from the log")))
+    }
+
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<AppendResult, LinkError>>> {
         if let Err(error) = self.poll_send(context) {
             return Poll::Ready(Some(Err(error)));
@@ -297,7 +304,7 @@ where
                     self.unanswered = self.unanswered.saturating_sub(1);
                     return Poll::Ready(answer);
                 }
-                Ok((_, Err(LinkError::Reverted))) => return Poll::Ready(Err(LinkError::Reverted)),
+                Ok((_, Err(conflict @ LinkError::Conflict(_)))) => return Poll::Ready(Err(conflict)),
                 Ok(_) => {}
                 Err(error) => return Poll::Ready(Err(error)),
             }

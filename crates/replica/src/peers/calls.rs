@@ -25,6 +25,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Returns the oldest message set that contains the request.
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
+        RequestBody::Call(PeerCall::Compare(_) | PeerCall::Includes(_)) => 5,
         RequestBody::Call(PeerCall::Obstacles) => 4,
         RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,
         RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,
@@ -83,8 +84,8 @@ impl Peers {
 
     /// Passes the job to the open connection, or to a new one.
     fn hand_over(&self, peer: &Arc<Peer>, job: Job) -> Result<(), LinkError> {
-        if lock(&peer.rollback_guard).reverted() {
-            return Err(LinkError::Reverted);
+        if !job.body.is_diagnostic() {
+            peer.history.allows_raft(peer.node)?;
         }
         let mut calls = lock(&peer.calls);
         let open = match calls.take().filter(|open| !open.is_closed()) {

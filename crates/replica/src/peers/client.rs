@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::calls::{Job, as_reply};
 use super::connect::{CONNECT_TIMEOUT, connect};
 use super::framing::{Bytecount, Link, LinkError};
-use super::history::HistoryCheck;
+use super::history::{Greeting, HistoryCheck};
 use super::messages::{
     Acknowledged, Build, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody,
 };
@@ -139,6 +139,7 @@ struct Inner {
     /// Changes whenever a heartbeat is due.
     heartbeats: watch::Sender<()>,
     snapshots_cancelled: Notify,
+    replication_panicked: Notify,
     history: Arc<HistoryCheck>,
 }
 
@@ -159,7 +160,11 @@ pub(crate) struct Peer {
     pub(super) presence: watch::Sender<Presence>,
     /// Notified when the peer is waiting for the latest commit index.
     pub(super) awaits_commit: Arc<Notify>,
-    history: Arc<HistoryCheck>,
+    /// See [`Peers::interrupt_entries`].
+    pub(super) entries_interrupted: Notify,
+    /// The log index of the snapshot that is being sent. The transfer owns the value.
+    pub(super) snapshot_in_flight: Mutex<Weak<u64>>,
+    pub(super) history: Arc<HistoryCheck>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
     failures: AtomicU64,
@@ -212,6 +217,7 @@ impl Peers {
                 peers: Mutex::default(),
                 heartbeats: watch::Sender::new(()),
                 snapshots_cancelled: Notify::new(),
+                replication_panicked: Notify::new(),
                 history: Arc::default(),
             }),
         }
@@ -259,10 +265,7 @@ impl Peers {
     pub async fn build(&self, node: u64, deadline: Instant) -> Option<Build> {
         match self.call(node, PeerCall::Build, deadline).await {
             Ok(PeerReply::Build(build)) => Some(build),
-            Ok(_) | Err(_) => {
-                let first = self.get(node)?.messages.load(Ordering::Relaxed) == 1;
-                first.then(Build::first_release)
-            }
+            Ok(_) | Err(_) => (self.messages(node)? == 1).then(Build::first_release),
         }
     }
 
@@ -275,18 +278,26 @@ impl Peers {
         }
     }
 
-    /// Returns the peers that have lost entries which they acknowledged to this node. They are rejected until they are
-    /// removed or this process restarts.
-    #[must_use]
-    pub fn reverted(&self) -> Vec<u64> {
-        let peers = lock(&self.inner.peers);
-        peers.values().filter(|peer| lock(&peer.rollback_guard).reverted()).map(|peer| peer.node).collect()
+    /// Returns the newest message set that `node` supported when it was last called.
+    pub(crate) fn messages(&self, node: u64) -> Option<u8> {
+        Some(self.get(node)?.messages.load(Ordering::Relaxed)).filter(|&messages| messages > 0)
     }
 
-    /// Returns true if `node` has lost acknowledged entries; see [`Peers::reverted`].
-    #[must_use]
-    pub fn is_reverted(&self, node: u64) -> bool {
-        self.get(node).is_some_and(|peer| lock(&peer.rollback_guard).reverted())
+    /// Ends the stream of log entries to `node`. openraft does not purge entries that a stream still has to send.
+    pub(crate) fn interrupt_entries(&self, node: u64) {
+        if let Some(peer) = self.get(node) {
+            peer.entries_interrupted.notify_waiters();
+        }
+    }
+
+    /// Returns the lowest log index of the snapshots that are being sent.
+    pub(crate) fn oldest_snapshot_in_flight(&self) -> Option<u64> {
+        self.all().iter().filter_map(|peer| lock(&peer.snapshot_in_flight).upgrade()).map(|index| *index).min()
+    }
+
+    /// Notified when one of openraft's replication tasks has panicked.
+    pub(crate) fn replication_panicked(&self) -> &Notify {
+        &self.inner.replication_panicked
     }
 
     /// Returns the last entry that `node` acknowledged while this node was the leader.
@@ -398,6 +409,8 @@ impl Peer {
             presence: watch::Sender::default(),
             history,
             awaits_commit: Arc::default(),
+            entries_interrupted: Notify::new(),
+            snapshot_in_flight: Mutex::default(),
             pause: Mutex::default(),
             count: Arc::default(),
             failures: AtomicU64::new(0),
@@ -412,10 +425,10 @@ impl Peer {
         self.messages.store(messages, Ordering::Relaxed);
     }
 
-    /// Opens a connection for `purpose`, unless the peer is in backoff or its log was rolled back.
+    /// Opens a connection for `purpose`, unless the peer is in backoff or its history rules that purpose out.
     pub(super) async fn connect(&self, local: Local, purpose: Purpose) -> Result<Link, LinkError> {
-        if lock(&self.rollback_guard).reverted() {
-            return Err(LinkError::Reverted);
+        if purpose != Purpose::Calls {
+            self.history.allows_raft(self.node)?;
         }
         self.check_pause()?;
         let address = self.address();
@@ -435,10 +448,10 @@ impl Peer {
     }
 
     async fn open(&self, local: Local, address: String, purpose: Purpose) -> Result<Link, LinkError> {
-        let node = local.node;
-        let before = self.history.own();
+        let acknowledged = lock(&self.rollback_guard).acknowledged().cloned();
+        let greeting = Greeting { node: local.node, peer: self.node, before: self.history.own(), acknowledged };
         let mut link = connect(local, self.node, address, purpose, Arc::clone(&self.count)).await?;
-        let checked = timeout(CONNECT_TIMEOUT, self.history.as_client(&mut link, node, self.node, &before)).await;
+        let checked = timeout(CONNECT_TIMEOUT, self.history.as_client(&mut link, &greeting)).await;
         checked.unwrap_or(Err(LinkError::Slow("the greeting")))?;
         Ok(link)
     }

@@ -54,12 +54,6 @@ pub(crate) enum LinkError {
     /// The peer is in backoff after a recent failure.
     #[error("waiting to retry after a failed connection attempt")]
     Paused,
-    /// The peer's log lacks entries that the peer had acknowledged.
-    #[error(
-        "the peer has lost log entries that it had acknowledged; replace it with `quartermaster cluster prepare \
-         --replace HOST`"
-    )]
-    Reverted,
     /// The peer cannot be the member that it claims to be.
     #[error("rejected the peer: {0}")]
     Conflict(Conflict),

@@ -84,6 +84,7 @@ impl<I: RequestHandler> Appends<'_, I> {
     /// Passes a request to the node, in the current stream or a new one.
     async fn forward(&mut self, Append { session, request }: Append, writer: &mut Writer) -> Result<(), LinkError> {
         self.state.admit(self.from, Purpose::Append)?;
+        self.state.peers.history().allows_raft(self.from)?;
         if self.failed == Some(session) {
             let result = Err(DROPPED.to_owned());
             return writer.feed(WIRE_FORMAT, &Appended { session, result }).await;
@@ -160,6 +161,14 @@ pub(super) async fn serve_calls<I: RequestHandler>(
             let state = Arc::clone(state);
             let responses = responses.clone();
             let id = request.id;
+            // A ping is refused too, because its response would confirm the peer's leadership.
+            if !request.body.is_diagnostic()
+                && let Err(conflict) = state.peers.history().allows_raft(from)
+            {
+                let body = ResponseBody::Failed(conflict.to_string());
+                responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;
+                continue;
+            }
             if matches!(request.body, RequestBody::Ping) {
                 let body = ResponseBody::Pong(state.handler.followed_leader());
                 responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;

@@ -11,7 +11,8 @@ use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Member, NodeHealth, Obstacles, TypeConfig, encoding};
+pub use super::history::{Applied, Summary};
+use crate::types::{DeltaBase, Member, NodeHealth, Obstacles, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
@@ -21,8 +22,10 @@ pub const WIRE_FORMAT: u8 = 1;
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
-/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
-pub const NEWEST_MESSAGES: u8 = 4;
+/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership, except on a connection for joining
+/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`] and [`SnapshotPart::BeginDelta`]. The greeting ends with a
+///   [`Summary`] from each side, and the receiver of a snapshot begins with [`SnapshotAnswer::Base`]
+pub const NEWEST_MESSAGES: u8 = 5;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
 /// rejection.
 pub const GREETING_FORMAT: u8 = 1;
@@ -117,7 +120,8 @@ pub enum Rejected {
     /// Too many connections.
     #[error("it has too many connections")]
     Full,
-    /// The caller's log lacks entries that the caller had acknowledged.
+    /// The caller's log lacks entries that the caller had acknowledged. Only version 0.4 and older send this. It
+    /// proves nothing about the caller's current disk, because they remember it by node id.
     #[error("this node's disk was rolled back and lacks entries that it had acknowledged; replace this node")]
     WentBack,
 }
@@ -162,6 +166,10 @@ pub enum PeerCall {
     /// Requests the receiver's obstacles. Response: [`PeerReply::Obstacles`]. Only sent to peers that support this call
     /// ([`NEWEST_MESSAGES`]).
     Obstacles,
+    /// Compares the caller's history with the receiver's. Response: [`PeerReply::Compared`].
+    Compare(Box<Summary>),
+    /// Asks whether the receiver's history passes through this position. Response: [`PeerReply::Includes`].
+    Includes(Box<Applied>),
 }
 
 /// A membership change requested by an operator. New variants must be added at the end.
@@ -195,6 +203,8 @@ impl fmt::Debug for PeerCall {
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
             PeerCall::Obstacles => f.write_str("Obstacles"),
+            PeerCall::Compare(summary) => write!(f, "Compare(record {})", summary.applied.seq),
+            PeerCall::Includes(applied) => write!(f, "Includes(record {})", applied.seq),
             PeerCall::Health => f.write_str("Health"),
         }
     }
@@ -239,6 +249,10 @@ pub enum PeerReply {
     Health(NodeHealth),
     /// The peer's obstacles.
     Obstacles(Obstacles),
+    /// The peer's summary.
+    Compared(Box<Summary>),
+    /// True if the peer's history is known to pass through the position.
+    Includes(bool),
 }
 
 /// The build that a node runs, its certificate expiry and its disk usage.
@@ -331,6 +345,14 @@ pub enum RequestBody {
     Call(PeerCall),
 }
 
+impl RequestBody {
+    /// Returns true if the request is allowed between nodes whose histories conflict.
+    pub(super) const fn is_diagnostic(&self) -> bool {
+        use PeerCall::{Acknowledged, Build, Compare, Health, Includes, Obstacles, Status};
+        matches!(self, RequestBody::Call(Acknowledged | Build | Compare(_) | Health | Includes(_) | Obstacles | Status))
+    }
+}
+
 /// The response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
@@ -376,6 +398,7 @@ pub struct Appended {
 }
 
 /// The sender's messages on a snapshot connection, in this order: `Begin`, then for each file its chunks and its end.
+/// An incremental snapshot consists of `BeginDelta` and chunks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum SnapshotPart {
     /// Announces the files.
@@ -395,6 +418,15 @@ pub enum SnapshotPart {
     End {
         /// The file's SHA-256 digest.
         digest: Hash,
+    },
+    /// Announces an incremental snapshot, which builds on the receiver's [`SnapshotAnswer::Base`].
+    BeginDelta {
+        /// The sender's vote.
+        #[serde(with = "encoding")]
+        vote: Vote,
+        /// The metadata of the snapshot.
+        #[serde(with = "encoding")]
+        meta: SnapshotMeta,
     },
 }
 
@@ -416,4 +448,6 @@ pub enum SnapshotAnswer {
     Installed(#[serde(with = "encoding")] SnapshotResponse),
     /// The snapshot was rejected for the given reason. The connection is closed after this.
     Refused(String),
+    /// What the receiver already has; `None` if it needs a full snapshot.
+    Base(Option<DeltaBase>),
 }

@@ -14,7 +14,7 @@ mod connect;
 mod connection_limit;
 pub(crate) mod framing;
 mod handlers;
-mod history;
+pub(crate) mod history;
 pub mod messages;
 mod presence;
 mod rollback_guard;
@@ -24,22 +24,23 @@ mod snapshot_retry;
 pub(crate) mod snapshot_send;
 
 use std::future::Future;
+use std::io;
 
 pub(crate) use append::{Appender, STALL_TIMEOUT};
+use bytes::Bytes;
 pub(crate) use client::Peer;
 pub use client::{CallFailed, Current, Local, Peers, Security, Traffic};
 pub(crate) use framing::LinkError;
 pub use history::Conflict;
-pub(crate) use history::History;
 use messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use openraft::base::BoxStream;
-pub use rollback_guard::log_went_back;
 pub use server::{ServeOptions, Timeouts, serve};
+use tokio::sync::mpsc;
 
-use super::types::SnapshotFiles;
+use super::types::{DeltaBase, SnapshotFiles};
 
 /// The error returned when this node has stopped and handles no more requests.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,7 +80,29 @@ pub trait RequestHandler: Send + Sync + 'static {
         request: TransferRequest,
     ) -> impl Future<Output = Result<TransferResponse, Stopped>> + Send;
 
-    /// Installs a snapshot that has been received in full and synced to disk. The callee owns the directory.
+    /// Checks that a full snapshot of this size fits on the disk.
+    ///
+    /// # Errors
+    /// Fails with the missing space.
+    fn check_room(&self, _bytes: u64) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Returns the position that an incremental snapshot can build on, or `None` to ask for a full snapshot.
+    fn delta_base(&self) -> Option<DeltaBase> {
+        None
+    }
+
+    /// Builds a snapshot from this node's data and the chunks of an incremental snapshot.
+    fn receive_delta(
+        &self,
+        _base: DeltaBase,
+        _chunks: mpsc::Receiver<Bytes>,
+    ) -> impl Future<Output = io::Result<SnapshotFiles>> + Send {
+        async { Err(io::ErrorKind::Unsupported.into()) }
+    }
+
+    /// Installs a snapshot that has been received in full and synced to disk. The files are removed on drop.
     fn install_snapshot(
         &self,
         vote: Vote,

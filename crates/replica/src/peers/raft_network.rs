@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -39,6 +40,15 @@ pub struct Network {
     is_for_heartbeats: bool,
 }
 
+impl Drop for Network {
+    fn drop(&mut self) {
+        // openraft does not watch its replication tasks, but each of them owns a client.
+        if std::thread::panicking() {
+            self.peers.replication_panicked().notify_one();
+        }
+    }
+}
+
 impl RaftNetworkFactory<TypeConfig> for Peers {
     type Network = Network;
 
@@ -50,7 +60,9 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 
     // A separate client has a separate connection, so heartbeats never wait for entries.
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Network {
-        Network { is_for_heartbeats: true, ..self.new_client(target, node).await }
+        let mut network = self.new_client(target, node).await;
+        network.is_for_heartbeats = true;
+        network
     }
 }
 
@@ -72,7 +84,6 @@ impl Ends {
             | LinkError::Rejected(_)
             | LinkError::Paused
             | LinkError::OlderBuild
-            | LinkError::Reverted
             | LinkError::Conflict(_)
             | LinkError::OwnConflict(_)
             | LinkError::Replaced
@@ -167,7 +178,15 @@ impl NetStreamAppend<TypeConfig> for Network {
                 return Ok(session.take(1).map_err(broken).boxed());
             }
             let input = commit_notices::coalesce(input, Arc::clone(&self.peer.awaits_commit)).boxed();
-            Ok(self.appender.session(input).await.map_err(unreachable)?.map_err(broken).boxed())
+            let mut interrupted = Box::pin(self.peer.entries_interrupted.notified());
+            let mut session = self.appender.session(input).await.map_err(unreachable)?;
+            let responses = stream::poll_fn(move |context| {
+                if interrupted.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(session.abort());
+                }
+                session.poll_next_unpin(context)
+            });
+            Ok(responses.map_err(broken).boxed())
         })
     }
 }
@@ -185,7 +204,7 @@ impl NetSnapshot<TypeConfig> for Network {
     ) -> Result<SnapshotResponse, StreamingError<TypeConfig>> {
         let files = snapshot.snapshot;
         let attempt = async {
-            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &files.dir).await;
+            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &files).await;
             drop(files);
             match sent {
                 Ok(response) => Ok(response),

@@ -6,16 +6,15 @@ use super::messages::{Acknowledged, LogId, Vote};
 /// Returns true if a node's log ends before an entry that it acknowledged, and no later leader could have truncated it.
 /// Such a node has lost entries that others rely on, and must not vote.
 #[must_use]
-pub fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, acknowledged: &Acknowledged) -> bool {
+pub(super) fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, acknowledged: &Acknowledged) -> bool {
     let saw_a_later_leader = vote.is_some_and(|vote| vote.leader_id > acknowledged.leader);
     !saw_a_later_leader && last_log < Some(&acknowledged.last)
 }
 
-/// The entries that one peer acknowledged to this node as leader, and whether it has since lost any.
+/// The entries that one peer acknowledged to this node as leader.
 #[derive(Debug, Default)]
 pub(super) struct RollbackGuard {
     acknowledged: Option<Acknowledged>,
-    reverted: bool,
 }
 
 impl RollbackGuard {
@@ -23,12 +22,6 @@ impl RollbackGuard {
     #[must_use]
     pub(super) const fn acknowledged(&self) -> Option<&Acknowledged> {
         self.acknowledged.as_ref()
-    }
-
-    /// Returns true if the peer has lost acknowledged entries.
-    #[must_use]
-    pub(super) const fn reverted(&self) -> bool {
-        self.reverted
     }
 
     /// Returns the last entry that the peer is known to have, for a request about to be sent under `vote`. Only entries
@@ -46,15 +39,12 @@ impl RollbackGuard {
             _ => self.acknowledged = Some(Acknowledged { leader: vote.leader_id, last }),
         }
     }
+}
 
-    /// Records that the peer does not have `missing`. `known` is what the peer was known to have when the request was
-    /// sent. If the peer has lost any of that, it is marked as reverted. Returns true the first time this happens.
-    pub(super) fn record_missing(&mut self, known: Option<LogId>, missing: LogId) -> bool {
-        let reverted = known.is_some_and(|known| missing <= known);
-        let first_time = reverted && !self.reverted;
-        self.reverted |= reverted;
-        first_time
-    }
+/// Returns true if a peer that lacks `missing` has lost an entry. `known` is the result of [`RollbackGuard::known`] from
+/// before the request was sent.
+pub(super) fn proves_loss(known: Option<LogId>, missing: LogId) -> bool {
+    known.is_some_and(|known| missing <= known)
 }
 
 #[cfg(test)]
@@ -95,12 +85,9 @@ mod tests {
         let mut guard = RollbackGuard::default();
         let before = guard.known(&vote);
         guard.record_stored(&vote, log_id(3, 10));
-        assert!(!guard.record_missing(before, log_id(3, 5)));
-        assert!(!guard.record_missing(guard.known(&vote), log_id(3, 11)));
-        assert!(!guard.reverted());
-        assert!(guard.record_missing(guard.known(&vote), log_id(3, 10)));
-        assert!(guard.reverted());
-        assert!(!guard.record_missing(guard.known(&vote), log_id(3, 10)), "the error is logged once");
+        assert!(!proves_loss(before, log_id(3, 5)));
+        assert!(!proves_loss(guard.known(&vote), log_id(3, 11)));
+        assert!(proves_loss(guard.known(&vote), log_id(3, 10)));
     }
 
     #[test]

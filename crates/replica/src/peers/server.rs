@@ -16,6 +16,7 @@ use super::client::{Local, Peers, Security};
 use super::connection_limit::ConnectionLimit;
 use super::framing::{Channel, Link, LinkError};
 use super::handlers::{serve_appends, serve_calls};
+use super::history::Greeting;
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, WIRE_FORMAT, Welcome};
 use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
@@ -158,9 +159,6 @@ impl<I: RequestHandler> ServerState<I> {
 
     /// Checks whether the node may use a connection for this purpose now.
     pub(super) fn admit(&self, node: u64, purpose: Purpose) -> Result<(), Rejected> {
-        if self.peers.is_reverted(node) {
-            return Err(Rejected::WentBack);
-        }
         if self.handler.may_connect(node, purpose) { Ok(()) } else { Err(Rejected::NoMember) }
     }
 
@@ -169,6 +167,7 @@ impl<I: RequestHandler> ServerState<I> {
             Purpose::Append => serve_appends(self, link, hello.node).await,
             Purpose::Calls | Purpose::Join => serve_calls(self, link, hello.node, hello.purpose).await,
             Purpose::Snapshot => {
+                self.peers.history().allows_raft(hello.node)?;
                 let snapshots = &self.snapshots;
                 let turn = &self.snapshot_turn;
                 let receiver = SnapshotReceiver { snapshots, turn, timeout: self.timeouts.snapshot };
@@ -199,7 +198,10 @@ async fn greet<I: RequestHandler>(
     link.messages = hello.newest.min(NEWEST_MESSAGES);
     link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: link.messages }).await?;
     if hello.purpose != Purpose::Join {
-        state.peers.history().as_server(&mut link, local.node, hello.node).await?;
+        let history = state.peers.history();
+        let acknowledged = state.peers.acknowledged(hello.node);
+        let greeting = Greeting { node: local.node, peer: hello.node, before: history.own(), acknowledged };
+        history.as_server(&mut link, &greeting).await?;
         link.trust(&state.peers.count(hello.node));
     }
     Ok((link, hello, slot))

@@ -8,19 +8,21 @@ use std::time::Duration;
 use quartermaster_core::codec::sha256::Hasher;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{interval, timeout};
 
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
-use super::snapshot_send::CHUNK_BYTES;
+use super::snapshot_send::{CHUNK_BYTES, DELTA_MESSAGES, MAX_QUEUED_CHUNKS, total_bytes};
 use super::{RequestHandler, Stopped};
-use crate::types::SnapshotFiles;
+use crate::types::{DeltaBase, SnapshotFiles};
 
 /// Prefix of the directories of snapshots that are being received.
 const INCOMING: &str = "incoming-";
 /// Interval between progress messages to the sender.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
+/// Time to wait for the sender of a rejected snapshot to close the connection.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum length of a file name.
 const MAX_NAME_BYTES: usize = 255;
 
@@ -31,6 +33,8 @@ enum Refusal {
     Invalid(String),
     #[error("cannot write the snapshot: {0}")]
     Disk(#[from] std::io::Error),
+    #[error(transparent)]
+    Unusable(std::io::Error),
     #[error(transparent)]
     Link(#[from] LinkError),
 }
@@ -78,25 +82,27 @@ impl SnapshotReceiver<'_> {
         self.turn.wanted.notify_waiters();
         let replaced = self.turn.wanted.notified();
         let _held = reporting(&mut link.writer, self.turn.held.lock()).await?;
-        let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
-        let guard = Unfinished(Some(dir.clone()));
+
+        let base = handler.delta_base();
+        if link.messages >= DELTA_MESSAGES {
+            link.writer.send(WIRE_FORMAT, &SnapshotAnswer::Base(base)).await?;
+        }
+
         let received = async {
             tokio::select! {
                 biased;
                 () = replaced => Err(invalid("a newer snapshot transfer has started")),
-                received = self.receive_files(&mut link.reader, &dir) => received,
+                received = self.receive_snapshot(&mut link.reader, handler, base) => received,
             }
         };
         let answer = match reporting(&mut link.writer, received).await? {
-            Ok((vote, meta)) => {
-                tracing::info!(from, %meta, "received a snapshot");
-                guard.finished();
-                install(link, handler, vote, meta, dir).await?
+            Ok((vote, meta, files)) => {
+                tracing::info!(from, %meta, incremental = files.is_verified, "received a snapshot");
+                install(link, handler, vote, meta, files).await?
             }
             Err(refusal) => {
                 tracing::warn!(from, %refusal, "cannot receive a snapshot");
-                drop(guard);
-                SnapshotAnswer::Refused(refusal.to_string())
+                return refuse(link, &refusal).await;
             }
         };
         link.writer.send(WIRE_FORMAT, &answer).await
@@ -107,19 +113,63 @@ impl SnapshotReceiver<'_> {
         Ok(part.unwrap_or(Err(LinkError::Slow("receiving a snapshot")))?)
     }
 
-    async fn receive_files(&self, reader: &mut Reader, dir: &Path) -> Result<(Vote, SnapshotMeta), Refusal> {
-        let SnapshotPart::Begin { vote, meta, files } = self.next(reader).await? else {
-            return Err(invalid("the snapshot header is missing"));
+    async fn receive_snapshot<I: RequestHandler>(
+        &self,
+        reader: &mut Reader,
+        handler: &I,
+        base: Option<DeltaBase>,
+    ) -> Result<(Vote, SnapshotMeta, SnapshotFiles), Refusal> {
+        match (self.next(reader).await?, base) {
+            (SnapshotPart::Begin { vote, meta, files }, _) => {
+                check_names(&files)?;
+                handler.check_room(total_bytes(&files)).map_err(Refusal::Unusable)?;
+                Ok((vote, meta, self.receive_files(reader, &files).await?))
+            }
+            (SnapshotPart::BeginDelta { vote, meta }, Some(base)) => {
+                Ok((vote, meta, self.receive_delta(reader, handler, base).await?))
+            }
+            _ => Err(invalid("the snapshot header is missing")),
+        }
+    }
+
+    async fn receive_delta<I: RequestHandler>(
+        &self,
+        reader: &mut Reader,
+        handler: &I,
+        base: DeltaBase,
+    ) -> Result<SnapshotFiles, Refusal> {
+        let (stream, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
+        let forward = async move {
+            // The stream marks its own end. After any error, the handler finds it incomplete.
+            while let Ok(SnapshotPart::Chunk(chunk)) = self.next(reader).await {
+                if stream.send(chunk).await.is_err() {
+                    return;
+                }
+            }
         };
-        check_names(&files)?;
+
+        let mut building = std::pin::pin!(handler.receive_delta(base, chunks));
+        let built = tokio::select! {
+            built = &mut building => built,
+            () = forward => building.await,
+        };
+        built.map_err(Refusal::Unusable)
+    }
+
+    async fn receive_files(&self, reader: &mut Reader, files: &[FileHead]) -> Result<SnapshotFiles, Refusal> {
+        let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
+        let guard = Unfinished(Some(dir.clone()));
         fs::create_dir_all(self.snapshots).await?;
-        fs::create_dir(dir).await?;
-        for file in &files {
+        fs::create_dir(&dir).await?;
+
+        for file in files {
             self.receive_file(reader, &dir.join(&file.name), file).await?;
         }
-        File::open(dir).await?.sync_all().await?;
+        File::open(&dir).await?.sync_all().await?;
         File::open(self.snapshots).await?.sync_all().await?;
-        Ok((vote, meta))
+
+        guard.finished();
+        Ok(SnapshotFiles::temporary(dir))
     }
 
     async fn receive_file(&self, reader: &mut Reader, path: &Path, head: &FileHead) -> Result<(), Refusal> {
@@ -144,7 +194,9 @@ impl SnapshotReceiver<'_> {
                     file.flush().await?;
                     return Ok(file.sync_all().await?);
                 }
-                SnapshotPart::Begin { .. } => return Err(invalid("duplicate snapshot header")),
+                SnapshotPart::Begin { .. } | SnapshotPart::BeginDelta { .. } => {
+                    return Err(invalid("duplicate snapshot header"));
+                }
             }
         }
     }
@@ -172,15 +224,26 @@ impl Drop for Unfinished {
     }
 }
 
+/// Tells the sender why its snapshot was rejected.
+async fn refuse(link: &mut Link, refusal: &Refusal) -> Result<(), LinkError> {
+    link.writer.send(WIRE_FORMAT, &SnapshotAnswer::Refused(refusal.to_string())).await?;
+    link.writer.close().await?;
+
+    // Closing a socket with unread data resets the connection, which can discard the reason before it is read.
+    let drain = async { while link.reader.expect::<SnapshotPart>().await.is_ok() {} };
+    crate::ignore(timeout(DRAIN_TIMEOUT, drain).await);
+    Ok(())
+}
+
 /// Installs the snapshot while sending progress messages.
 async fn install<I: RequestHandler>(
     link: &mut Link,
     handler: &I,
     vote: Vote,
     meta: SnapshotMeta,
-    dir: PathBuf,
+    files: SnapshotFiles,
 ) -> Result<SnapshotAnswer, LinkError> {
-    let installing = handler.install_snapshot(vote, meta, SnapshotFiles::new(dir));
+    let installing = handler.install_snapshot(vote, meta, files);
     Ok(match reporting(&mut link.writer, installing).await? {
         Ok(response) => SnapshotAnswer::Installed(response),
         Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),

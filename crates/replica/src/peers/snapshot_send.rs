@@ -1,5 +1,5 @@
-//! Sends snapshots: the files of a directory, in chunks, over a dedicated connection. The transfer has no overall time
-//! limit, but fails if it stalls.
+//! Sends snapshots in chunks over a dedicated connection: only what the peer lacks if it has data, and otherwise all
+//! files. The transfer has no overall time limit, but fails if it stalls.
 
 use std::future::poll_fn;
 use std::path::Path;
@@ -10,15 +10,24 @@ use bytes::Bytes;
 use quartermaster_core::codec::sha256::Hasher;
 use tokio::fs::File;
 use tokio::io::AsyncReadExt as _;
-use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, timeout};
 
 use super::client::{Peer, Peers, lock};
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{
-    FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
+    Disk, FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
 };
+use crate::types::{DeltaBase, DeltaSource, SnapshotFiles};
 
+/// The oldest message set that has incremental snapshots.
+pub(super) const DELTA_MESSAGES: u8 = 5;
+/// Maximum number of chunks that wait between the connection and the thread that reads or writes the database.
+pub(super) const MAX_QUEUED_CHUNKS: usize = 4;
+/// Space that a snapshot leaves free on the receiver. A small disk keeps a sixteenth of its size instead.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+/// Time to wait for an older peer to report its free space.
+const FREE_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of a file chunk in one frame.
 pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// A transfer fails if it makes no progress for this long.
@@ -41,32 +50,56 @@ pub(crate) enum SendError {
     /// The peer rejected the snapshot.
     #[error("the peer rejected the snapshot: {0}")]
     Refused(String),
+    /// The snapshot does not fit on the peer's disk.
+    #[error(transparent)]
+    NoRoom(std::io::Error),
     /// See [`Peers::cancel_snapshots`].
     #[error("the transfer was cancelled to free disk space on the sender")]
     Cancelled,
 }
 
 impl Peers {
-    /// Sends the files in `dir` to the peer, and waits until it has installed them.
+    /// Sends a snapshot to the peer, and waits until the peer has installed it.
     pub(crate) async fn send_snapshot(
         &self,
         peer: &Arc<Peer>,
         vote: Vote,
         meta: SnapshotMeta,
-        dir: &Path,
+        snapshot: &SnapshotFiles,
     ) -> Result<SnapshotResponse, SendError> {
+        let dir = &snapshot.dir;
         let files = list_files(dir).await.map_err(SendError::Files)?;
-        let Link { mut reader, writer, messages: _ } =
+        let Link { mut reader, writer, messages } =
             peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
+
+        // The peer will need the log entries that follow the snapshot.
         let last = meta.last_log_id;
-        let begin = SnapshotPart::Begin { vote, meta, files: files.clone() };
+        let in_flight = Arc::new(last.map_or(0, |last| last.index));
+        *lock(&peer.snapshot_in_flight) = Arc::downgrade(&in_flight);
+
+        let base = if messages >= DELTA_MESSAGES {
+            read_base(&mut reader).await?
+        } else {
+            self.check_room_of_old_version(peer.node, &files).await?;
+            None
+        };
+
         let progress = Notify::new();
         let mut sender = PartSender { writer, progress: &progress };
+        let sending = async {
+            match snapshot.delta.zip(base) {
+                Some((source, base)) => {
+                    sender.send_delta(&SnapshotPart::BeginDelta { vote, meta }, dir, source, base).await
+                }
+                None => sender.send_all(&SnapshotPart::Begin { vote, meta, files: files.clone() }, dir, &files).await,
+            }
+        };
+
         // The peer may reject the snapshot at any time, which ends the transfer early.
         let response = tokio::select! {
             answer = read_result(&mut reader, &progress) => answer?,
             // A peer that rejects the snapshot closes the connection, but its reason may already have arrived.
-            Err(error) = sender.send_all(&begin, dir, &files) => {
+            Err(error) = sending => {
                 return Err(match timeout(REJECTION_TIMEOUT, read_result(&mut reader, &progress)).await {
                     Ok(Err(refused @ SendError::Refused(_))) => refused,
                     Ok(_) | Err(_) => error,
@@ -79,6 +112,44 @@ impl Peers {
             lock(&peer.rollback_guard).record_stored(&vote, last);
         }
         Ok(response)
+    }
+
+    /// Version 0.4 and older would fill their disk instead of refusing a snapshot.
+    async fn check_room_of_old_version(&self, node: u64, files: &[FileHead]) -> Result<(), SendError> {
+        let build = self.build(node, Instant::now() + FREE_SPACE_TIMEOUT).await;
+        let Some(disk) = build.and_then(|build| build.disk).filter(|disk| disk.total_bytes > 0) else { return Ok(()) };
+        check_space(disk, total_bytes(files)).map_err(SendError::NoRoom)
+    }
+}
+
+/// Returns the size of a full snapshot.
+pub(super) fn total_bytes(files: &[FileHead]) -> u64 {
+    files.iter().fold(0, |total, file| total.saturating_add(file.length))
+}
+
+/// Fails unless a disk has room for a snapshot of this size.
+pub(crate) fn check_space(disk: Disk, bytes: u64) -> std::io::Result<()> {
+    // No margin is added to the size, because a new node must be able to join with the same disk as its peers have.
+    let needed = bytes.saturating_add(MIN_FREE_BYTES.min(disk.total_bytes / 16));
+    if needed <= disk.free_bytes {
+        return Ok(());
+    }
+
+    Err(std::io::Error::other(format!(
+        "catching up needs {} MB of free disk space, but the node has {} MB; free some space or enlarge its disk",
+        needed.div_ceil(1 << 20),
+        disk.free_bytes >> 20,
+    )))
+}
+
+/// Waits until the peer is ready for a snapshot, and returns what it already has.
+async fn read_base(reader: &mut Reader) -> Result<Option<DeltaBase>, LinkError> {
+    loop {
+        match timeout(SNAPSHOT_STALL, reader.expect()).await.unwrap_or(Err(LinkError::Slow("starting a snapshot")))? {
+            SnapshotAnswer::Working => {}
+            SnapshotAnswer::Base(base) => return Ok(base),
+            SnapshotAnswer::Installed(_) | SnapshotAnswer::Refused(_) => return Err(LinkError::Unexpected),
+        }
     }
 }
 
@@ -111,6 +182,7 @@ async fn read_result(reader: &mut Reader, progress: &Notify) -> Result<SnapshotR
             SnapshotAnswer::Working => progress.notify_one(),
             SnapshotAnswer::Installed(response) => return Ok(response),
             SnapshotAnswer::Refused(reason) => return Err(SendError::Refused(reason)),
+            SnapshotAnswer::Base(_) => return Err(LinkError::Unexpected.into()),
         }
     }
 }
@@ -127,6 +199,27 @@ impl PartSender<'_> {
         for file in files {
             self.send_file(&dir.join(&file.name), file.length).await?;
         }
+        Ok(poll_fn(|context| self.writer.poll_flush(context)).await?)
+    }
+
+    async fn send_delta(
+        &mut self,
+        begin: &SnapshotPart,
+        dir: &Path,
+        source: DeltaSource,
+        base: DeltaBase,
+    ) -> Result<(), SendError> {
+        self.send(begin).await?;
+
+        // If this future is dropped, the channel closes and the thread ends.
+        let (stream, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
+        let dir = dir.to_owned();
+        let reading = tokio::task::spawn_blocking(move || source(&dir, &base, &stream));
+        while let Some(chunk) = chunks.recv().await {
+            self.send(&SnapshotPart::Chunk(chunk)).await?;
+        }
+        reading.await.unwrap_or_else(|panic| Err(panic.into())).map_err(SendError::Files)?;
+
         Ok(poll_fn(|context| self.writer.poll_flush(context)).await?)
     }
 

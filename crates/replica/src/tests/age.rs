@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::durability::{manual_flush, reports, reports_and_purge};
-use super::fixture::{Fixture, Node};
-use super::health::{health, until};
+use super::fixture::{Fixture, Node, wait_until};
+use super::health::health;
 use crate::FlushPolicy;
 use crate::node::offline;
 
@@ -52,7 +52,7 @@ async fn blank_entries_are_not_flushed_but_survive_a_crash_and_reach_a_snapshot(
     let node = fixture.first().await;
     report_and_flush(&node, 1).await;
     let busy = applied(&node);
-    until("it commits blank entries", || applied(&node) >= busy + 2).await;
+    wait_until("it commits blank entries", || applied(&node) >= busy + 2).await;
     let idle = applied(&node);
     assert!(node.replica.stats().unwrap().flushed < idle);
 
@@ -63,7 +63,7 @@ async fn blank_entries_are_not_flushed_but_survive_a_crash_and_reach_a_snapshot(
     assert_eq!(node.used("s1").await, 10);
 
     let busy = applied(&node);
-    until("it commits a blank entry", || applied(&node) > busy).await;
+    wait_until("it commits a blank entry", || applied(&node) > busy).await;
     drop(node.replica.backup().await.unwrap());
     assert!(node.replica.stats().unwrap().flushed > busy);
     node.replica.stop().await;
@@ -84,8 +84,8 @@ async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_back
         node.wait_until_serving().await;
     }
     for node in &nodes {
-        until("its tables are merged", || files(node).len() < 100).await;
-        until("its log is purged", || node.replica.stats().unwrap().purged.is_some()).await;
+        wait_until("its tables are merged", || files(node).len() < 100).await;
+        wait_until("its log is purged", || node.replica.stats().unwrap().purged.is_some()).await;
     }
     let four = fixture.join(&nodes[0]).await;
     assert_eq!(four.used("s1").await, 4_500);
@@ -106,23 +106,23 @@ async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
     reports_and_purge(&one, 1).await;
     let table = flip(&one);
     let two = fixture.restart(&two);
-    until("the leader shows the refusal", || {
+    wait_until("the leader shows the refusal", || {
         health(&one, one.id)
             .snapshot_errors
             .get(&two.id)
             .is_some_and(|why| why.contains("damaged") && why.contains(&table))
     })
     .await;
-    until("the leader finds its damage", || health(&one, one.id).damaged_files == [table.clone()]).await;
+    wait_until("the leader finds its damage", || health(&one, one.id).damaged_files == [table.clone()]).await;
     assert_eq!(one.replica.stats().unwrap().damaged_files, 1);
     assert!(two.replica.status().failure.is_none() && two.applied_seq() < one.applied_seq());
-    until("nothing of it stays", || is_empty(&two.dir.join("snapshots/received"))).await;
+    wait_until("nothing of it stays", || is_empty(&two.dir.join("snapshots/received"))).await;
     reports(&one, 46..=50).await;
 
     assert_eq!(flip(&one), table);
     two.wait_until_serving().await;
     assert_eq!(two.used("s1").await, 500);
-    until("the refusal is gone", || health(&one, one.id).snapshot_errors.is_empty()).await;
+    wait_until("the refusal is gone", || health(&one, one.id).snapshot_errors.is_empty()).await;
     two.replica.stop().await;
     one.replica.stop().await;
 }
@@ -136,8 +136,8 @@ async fn a_leader_with_a_damaged_file_hands_over_and_every_node_shows_why() {
     let table = flip(&one);
     let (scrubbed, damage) = one.replica.scrub(0).await.unwrap();
     assert!(scrubbed.next.is_none() && damage.keys().eq([&table]), "{damage:?}");
-    until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
-    until("the others know", || health(&three, one.id).damaged_files == [table.clone()]).await;
+    wait_until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
+    wait_until("the others know", || health(&three, one.id).damaged_files == [table.clone()]).await;
     reports(&one, 41..=50).await;
     for node in [one, two, three] {
         node.replica.stop().await;

@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use quartermaster_core::domain::record::Outcome;
 
-use super::fixture::{Fixture, LONG, long_deadline, usage};
+use super::fixture::{Fixture, LONG, long_deadline, usage, wait_until};
 use crate::peers::messages::LeaderId;
 use crate::read::leadership;
 use crate::{Consistency, Page, Unavailable};
 
-/// The pause between two polls.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a short-lived condition is polled: often enough to hit a moment when no other task holds the state.
 const MAX_POLLS: usize = 1_000;
 
@@ -109,12 +107,7 @@ async fn an_idle_node_holds_no_extra_reference_to_the_state() {
         // After two polls of the peers, the periodic tasks have released the state.
         for _ in 0..2 {
             let before = last_response();
-            let again = async {
-                while last_response() == before {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-            };
-            tokio::time::timeout(LONG, again).await.expect("peers are asked");
+            wait_until("the next poll", || last_response() != before).await;
         }
         let mut looks = 0..MAX_POLLS;
         let is_free = || {
@@ -155,12 +148,7 @@ async fn a_node_that_only_hears_a_leader_without_a_majority_takes_no_writes() {
     let three = fixture.join(&one).await;
     two.replica.stop().await;
     for node in [&one, &three] {
-        let lost = async {
-            while node.replica.status().quorum_lost.is_none() {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        };
-        tokio::time::timeout(LONG, lost).await.expect("it notices");
+        wait_until("the quorum is lost", || node.replica.status().quorum_lost.is_some()).await;
     }
     let (admin, report) = (super::fixture::admin(), usage("s1", 1, 1));
     let written =

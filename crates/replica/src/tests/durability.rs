@@ -7,7 +7,7 @@ use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::record::{Outcome, Record};
 use tokio::time::{Instant, sleep};
 
-use super::fixture::{Fixture, LONG, Node, admin, copy, long_deadline, usage};
+use super::fixture::{Fixture, Node, admin, copy, long_deadline, usage, wait_until};
 use crate::apply::flusher::Order;
 use crate::{FlushPolicy, Unavailable};
 
@@ -35,12 +35,7 @@ pub(crate) async fn checkpoint(node: &Node) {
     let seq = node.applied_seq();
     shared.flusher.order(Order::Checkpoint);
     let newest = || shared.journal.with_db(|db| db.newest_checkpoint()).expect("a journal");
-    let made = async {
-        while newest().is_none_or(|newest| newest.seq() < seq) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(LONG, made).await.expect("in time");
+    wait_until("the checkpoint is written", || newest().is_some_and(|newest| newest.seq() >= seq)).await;
 }
 
 /// Reports from sequence `first` to 45. Then the log has only the last five of them, and a snapshot has the others.
@@ -49,25 +44,18 @@ pub(crate) async fn reports_and_purge(node: &Node, first: u64) {
     checkpoint(node).await;
     let checkpointed = *node.cluster.parts().published.applied().borrow();
     reports(node, 41..=45).await;
-    let purged = async {
-        while node.replica.stats().expect("numbers").purged.is_none_or(|purged| purged <= checkpointed) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(LONG, purged).await.expect("the log is purged up to a snapshot");
+    wait_until("the log is purged", || node.replica.stats().expect("statistics").purged > Some(checkpointed)).await;
 }
 
 /// Waits until `follower` has acknowledged to `leader` that it stored everything that `leader` has applied. Only the
 /// loss of an acknowledged entry can be detected, and a follower can apply an entry before its acknowledgement arrives.
-async fn wait_until_acknowledged(leader: &Node, follower: &Node) {
+pub(crate) async fn wait_until_acknowledged(leader: &Node, follower: &Node) {
     let shared = leader.cluster.parts();
     let applied = *shared.published.applied().borrow();
-    let stored = async {
-        while shared.peers.acknowledged(follower.id).is_none_or(|heard| heard.last.index < applied) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(LONG, stored).await.expect("in time");
+    wait_until("the acknowledgement", || {
+        shared.peers.acknowledged(follower.id).is_some_and(|entry| entry.last.index >= applied)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,12 +160,7 @@ async fn a_node_whose_own_snapshot_is_older_than_its_log_passes_on_a_new_one() {
     reports(&one, 1..=10).await;
     let two = fixture.join(&one).await;
     checkpoint(&two).await;
-    let has_own = async {
-        while two.replica.stats().expect("numbers").snapshot.is_none() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(LONG, has_own).await.expect("it makes a snapshot of its own");
+    wait_until("node 2 has a snapshot", || two.replica.stats().expect("statistics").snapshot.is_some()).await;
     two.replica.stop().await;
     reports_and_purge(&one, 11).await;
     let two = fixture.restart(&two);
@@ -258,13 +241,8 @@ async fn all_nodes_compute_the_same_state_digest_at_a_mark() {
     let mut all = Vec::new();
     for node in &nodes {
         let shared = node.cluster.parts();
-        let known = async {
-            while shared.state_digests.digests().is_empty() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            shared.state_digests.digests()
-        };
-        all.push(tokio::time::timeout(LONG, known).await.expect("in time"));
+        wait_until("the digest is computed", || !shared.state_digests.digests().is_empty()).await;
+        all.push(shared.state_digests.digests());
     }
     assert!(all.windows(2).all(|two| two[0] == two[1]), "{all:?}");
     for node in &nodes {

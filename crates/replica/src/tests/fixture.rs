@@ -14,12 +14,12 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{SlaveId, sha256};
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_testkit::{noon_zone, wait_for_async};
 use quartermaster_types::api::MemberRole;
 use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::partitions::network::{self, Network};
-use crate::cluster::clock::wall;
 use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::peers::{CallFailed, Local, Peers, Security};
@@ -50,7 +50,6 @@ pub(crate) struct Fixture {
     ca: ClusterCa,
     flush_policy: FlushPolicy,
     timing: Timing,
-    zone: &'static str,
     /// What the nodes connect through; `None`: they connect directly.
     network: Option<Arc<Network>>,
 }
@@ -75,13 +74,12 @@ impl Fixture {
         crate::ignore(tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init());
         let dir = tempfile::tempdir().expect("a temporary directory");
         let ca = ClusterCa::create(CLUSTER).expect("an authority");
-        Fixture { dir, ca, flush_policy, timing: Timing::wide(), zone: "Europe/Berlin", network: None }
+        Fixture { dir, ca, flush_policy, timing: Timing::wide(), network: None }
     }
 
-    /// Nodes with the default timers that connect through `network`. Their license day does not end within hours.
-    pub(crate) fn on(network: Arc<Network>) -> Fixture {
-        let zone = if (6..18).contains(&(wall().0 / 3_600_000 % 24)) { "UTC" } else { "Pacific/Auckland" };
-        Fixture { timing: Timing::default(), zone, network: Some(network), ..Fixture::new() }
+    /// Nodes with the default timers that connect through `network`.
+    pub(crate) fn on(network: Arc<Network>, flush_policy: FlushPolicy) -> Fixture {
+        Fixture { timing: Timing::default(), network: Some(network), ..Fixture::with(flush_policy) }
     }
 
     /// A new port for a node, and the address at which its peers reach it.
@@ -114,7 +112,7 @@ impl Fixture {
         let first = InitCluster {
             cluster_id: CLUSTER.into(),
             name: "test".into(),
-            zone: self.zone.into(),
+            zone: noon_zone().into(),
             node: NodeAddress { name: "n1".into(), peer: address.as_str().into(), api: member.api.as_str().into() },
             admin: "admin".into(),
             password: "$argon2id$".into(),
@@ -303,16 +301,40 @@ pub(crate) fn used(view: &View, slave: &str) -> u64 {
     view.state.slaves.get(slave).map_or(0, |slave| slave.used.on(view.state.calendar.today))
 }
 
-/// Copies a directory tree.
+/// Returns a usage report of about `bytes` bytes that cannot be compressed. Each `number` gives a different one.
+pub(crate) fn large_usage(number: u64, bytes: u64) -> Command {
+    const SOURCE_BYTES: u64 = 200;
+    let mut rng = fastrand::Rng::with_seed(number);
+    let row = |_| {
+        let source: String = (0..SOURCE_BYTES).map(|_| rng.alphanumeric()).collect();
+        Row { bytes: 1, sourcetype: "s".into(), host: "h".into(), source: source.into(), index: "i".into() }
+    };
+    let report = Report {
+        slave: SlaveId::from("large"),
+        sequence: None,
+        epoch: "".into(),
+        report_id: number.to_string().into(),
+        pool: "".into(),
+        time: None,
+        rows: (0..bytes.div_ceil(SOURCE_BYTES)).map(row).collect(),
+        levels: Vec::new(),
+    };
+    Command::ReportUsage { reports: [report].into() }
+}
+
+/// Like [`wait_for_async`], for a condition that yields no value.
+pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    wait_for_async(what, || if holds() { Ok(()) } else { Err("the condition is false".to_owned()) }).await;
+}
+
+/// Copies a directory tree. Unlike `std::fs::copy`, `cp` keeps the write-ahead log sparse.
 pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
-    for entry in std::fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let target = to.join(entry.file_name());
-        if entry.file_type().expect("a type").is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), target).expect("a copy");
-        }
-    }
+    quartermaster_testkit::Command::new("cp").arg("-R").arg(from.join(".")).arg(to).run().succeeds();
+}
+
+/// Replaces the data directory of a stopped node with a copy.
+pub(crate) fn replace_disk(node: &Node, with: &Path) {
+    std::fs::remove_dir_all(&node.dir).expect("removed");
+    copy(with, &node.dir);
 }

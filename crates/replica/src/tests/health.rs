@@ -3,22 +3,12 @@
 use std::time::Duration;
 
 use quartermaster_types::api::MemberRole;
-use tokio::time::{sleep, timeout};
 
 use super::durability::reports;
-use super::fixture::{Fixture, LONG, Node, long_deadline};
+use super::fixture::{Fixture, Node, long_deadline, wait_until};
 use crate::Unavailable;
 use crate::store::slow_disk::{HANGS, set_sync_time};
 use crate::types::NodeHealth;
-
-pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let wait = async {
-        while !holds() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(LONG, wait).await.expect(what);
-}
 
 /// What `at` knows of a member's health.
 pub(crate) fn health(at: &Node, of: u64) -> NodeHealth {
@@ -57,20 +47,20 @@ async fn an_idle_cluster_commits_without_records_and_notices_that_most_disks_han
     let nodes = fixture.three().await;
     let applied = || nodes[0].replica.stats().unwrap().applied.unwrap();
     let (index, seq) = (applied(), nodes[0].applied_seq());
-    until("it commits", || applied() >= index + 3).await;
+    wait_until("it commits", || applied() >= index + 3).await;
     assert_eq!(nodes[0].applied_seq(), seq);
-    until("times are known", || {
+    wait_until("times are known", || {
         health(&nodes[0], 2).sync.is_some() && nodes[0].replica.status().members[1].round_trip.is_some()
     })
     .await;
 
     nodes[1..].iter().for_each(|node| hang(node, true));
-    until("no node is ready", || nodes.iter().all(|node| node.replica.status().quorum_lost.is_some())).await;
-    until("both disks show", || [2, 3].iter().all(|of| health(&nodes[0], *of).disk_hangs().is_some())).await;
+    wait_until("no node is ready", || nodes.iter().all(|node| node.replica.status().quorum_lost.is_some())).await;
+    wait_until("both disks show", || [2, 3].iter().all(|of| health(&nodes[0], *of).disk_hangs().is_some())).await;
     assert_eq!(health(&nodes[0], 1).disk_hangs(), None);
 
     nodes.iter().for_each(|node| hang(node, false));
-    until("all are ready", || (1..=3).all(|of| health(&nodes[0], of).takes_writes)).await;
+    wait_until("all are ready", || (1..=3).all(|of| health(&nodes[0], of).takes_writes)).await;
     reports(&nodes[1], 1..=1).await;
     stop(nodes).await;
 }
@@ -80,7 +70,7 @@ async fn a_leader_whose_disk_hangs_hands_over_and_can_be_removed() {
     let fixture = Fixture::new();
     let [one, two, three] = fixture.three().await;
     hang(&one, true);
-    until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
+    wait_until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
     reports(&two, 1..=3).await;
     assert!(is_refused(&two.replica.transfer(one.id, long_deadline()).await, "unresponsive"));
     assert!(is_refused(&two.replica.remove(three.id, long_deadline()).await, "only 1 of 2 voters would be live"));
@@ -129,7 +119,7 @@ async fn a_half_done_promotion_is_not_reported_as_done_and_is_finished_after_its
     let raft = one.cluster.parts().raft().unwrap();
     tokio::select! {
         done = raft.change_membership(change, true) => panic!("{done:?}"),
-        () = until("it is proposed", || voters(&one) == [1, 2]) => {}
+        () = wait_until("it is proposed", || voters(&one) == [1, 2]) => {}
     }
     let soon = tokio::time::Instant::now() + Duration::from_secs(1);
     assert_eq!(one.replica.promote(two.id, soon).await, Err(Unavailable::Unknown));
@@ -138,7 +128,7 @@ async fn a_half_done_promotion_is_not_reported_as_done_and_is_finished_after_its
     hang(&two, false);
     one.wait_until_serving().await;
     let voter_sets = || one.cluster.parts().published.newest().membership.membership().get_joint_config().clone();
-    until("the second half is committed", || voter_sets() == [[1, 2].into()]).await;
+    wait_until("the second half is committed", || voter_sets() == [[1, 2].into()]).await;
     one.replica.promote(two.id, long_deadline()).await.unwrap();
     stop([one, two]).await;
 }

@@ -13,3 +13,4 @@ mod partitions;
 mod peers;
 mod released;
 mod store;
+mod tasks;

@@ -3,7 +3,6 @@
 //! that adopts their number.
 
 use std::path::Path;
-use std::process::Command;
 
 use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
@@ -11,6 +10,7 @@ use quartermaster_core::domain::ledger::open_batch;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::record::{DEMOTED_FORMAT, Stored};
 use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8};
+use quartermaster_testkit::Command;
 
 use crate::apply::journal::stored;
 use crate::apply::state::{self, AppliedState};
@@ -28,8 +28,7 @@ pub(crate) fn released(to: &Path) -> Dirs {
 
 fn unpack(release: &str, to: &Path) -> Dirs {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/released/{release}/node.tar.gz"));
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar runs");
-    assert!(unpacked.success());
+    Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).run().succeeds();
     Dirs { root: to.join("node") }
 }
 

@@ -8,7 +8,7 @@ mod request;
 
 pub use health::{FillsUp, LookupProblem, NodeHealth, Obstacles, Room, ShortPast};
 pub use phase::Phase;
-pub use raft::{Batch, Member, SnapshotFiles, TypeConfig};
+pub use raft::{Batch, DeltaBase, DeltaSource, Member, SnapshotFiles, TypeConfig};
 pub(crate) use raft::{OwnedDir, remove_snapshot};
 pub(crate) use request::SubmitWhen;
 pub use request::{Consistency, Page, PageBack, Unavailable};

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use bytes::Bytes;
+use quartermaster_core::domain::state::Heads;
 use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 openraft::declare_raft_types!(
     /// Quartermaster's openraft types. A log entry holds a batch of intents. Applying one returns nothing to openraft:
@@ -53,19 +55,37 @@ impl fmt::Display for Member {
 pub struct SnapshotFiles {
     /// The directory of the files.
     pub dir: PathBuf,
+    /// True if the files are this node's own, apart from records that were verified as they arrived.
+    pub is_verified: bool,
+    /// Set if the snapshot can be sent incrementally.
+    pub delta: Option<DeltaSource>,
     _remover: Option<OwnedDir>,
+}
+
+/// A blocking function that reads the snapshot in a directory, and produces the chunks of an incremental snapshot.
+pub type DeltaSource = fn(&Path, &DeltaBase, &mpsc::Sender<Bytes>) -> io::Result<()>;
+
+/// The end of the journal that an incremental snapshot continues. It is sent to peers, so its fields cannot change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeltaBase {
+    /// The last record, and the heads of the hash chains.
+    pub heads: Heads,
+    /// The rules version after that record.
+    pub rules: u32,
+    /// True to ask for the newest checkpoint, which saves replaying the missed records.
+    pub wants_checkpoint: bool,
 }
 
 impl SnapshotFiles {
     /// Wraps a directory without taking ownership of it.
     #[must_use]
     pub const fn new(dir: PathBuf) -> SnapshotFiles {
-        SnapshotFiles { dir, _remover: None }
+        SnapshotFiles { dir, is_verified: false, delta: None, _remover: None }
     }
 
     /// Wraps a directory that is removed on drop, even if openraft drops the snapshot without sending it.
     pub(crate) fn temporary(dir: PathBuf) -> SnapshotFiles {
-        SnapshotFiles { dir: dir.clone(), _remover: Some(OwnedDir(dir)) }
+        SnapshotFiles { _remover: Some(OwnedDir(dir.clone())), ..SnapshotFiles::new(dir) }
     }
 }
 

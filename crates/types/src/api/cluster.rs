@@ -155,6 +155,9 @@ pub struct Member {
     /// True if a merge of the node's journal files is waiting for free disk space; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_merges: bool,
+    /// True if the node's journal or state is known to differ from the responding node's; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub state_differs: bool,
 }
 
 /// A host name whose lookup fails or is slow.

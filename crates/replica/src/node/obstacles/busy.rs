@@ -60,8 +60,8 @@ async fn would_be_refused(shared: &Shared) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::Unavailable;
-    use crate::tests::fixture::{Fixture, usage};
-    use crate::tests::health::{health, until};
+    use crate::tests::fixture::{Fixture, usage, wait_until};
+    use crate::tests::health::health;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn followers_whose_leader_has_no_room_say_busy_and_recover_without_writes() {
@@ -74,14 +74,15 @@ mod tests {
         };
 
         let taken = leader.cluster.parts().proposals.take_all_places();
-        until("the leader hears of it", || seen_as_busy(2) && seen_as_busy(3) && !health(leader, 2).takes_writes).await;
+        wait_until("the leader hears of it", || seen_as_busy(2) && seen_as_busy(3) && !health(leader, 2).takes_writes)
+            .await;
         assert!(follower.replica.status().is_busy && !leader.replica.status().is_busy);
         assert_eq!(follower.report("s1", 1, 10).await.err(), Some(Unavailable::Busy));
         leader.insist(usage("s1", 1, 7)).await.unwrap();
         assert_eq!(follower.used("s1").await, 7, "reads go on");
 
         drop(taken);
-        until("it is ready again", || !seen_as_busy(2)).await;
+        wait_until("it is ready again", || !seen_as_busy(2)).await;
         follower.insist(usage("s1", 2, 1)).await.unwrap();
         for node in nodes {
             node.replica.stop().await;

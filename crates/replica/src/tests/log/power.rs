@@ -10,7 +10,7 @@ use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 use super::fixture::{Disk, append, append_each, entry, id, ids, ids_of, vote};
 use crate::log::{LogOptions, LogStore, Vote};
 use crate::store::StoreError;
-use crate::tests::health::until;
+use crate::tests::fixture::wait_until;
 
 fn rocksdb_wal_bytes(disk: &Disk) -> usize {
     fs::metadata(disk.rocksdb_wal()).expect("the RocksDB WAL").len() as usize
@@ -78,7 +78,7 @@ async fn entries_move_to_the_database_at_intervals_even_if_the_wal_has_room() {
     let disk = Disk::new();
     let mut store = disk.open(LogOptions { move_interval: Duration::ZERO, ..LogOptions::default() }).expect("it opens");
     append(&mut store, 1, 0..=1).await;
-    until("the entries are in the database", || store.shared.db.entry(1).expect("it reads").is_some()).await;
+    wait_until("the entries are in the database", || store.shared.db.entry(1).expect("it reads").is_some()).await;
     for index in 2..=20 {
         append(&mut store, 1, index..=index).await;
         assert_eq!(ids(&mut disk.copy().store()).await, ids_of(1, 0..=index));

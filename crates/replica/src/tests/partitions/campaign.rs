@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use super::plan::Plan;
+use super::rollbacks;
 use super::run::{Passed, run};
 
 /// How many seeds the gate runs.
@@ -16,21 +17,22 @@ const JOBS_PER_CORE: u64 = 6;
 /// How many seeds run at once when they are tried again.
 const JOBS_AGAIN: u64 = 4;
 
+type Scenario = fn(u64) -> Result<Passed, String>;
+
 fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} is no number")))
 }
 
 /// Runs the seeds. Prints those that fail or are late at once, and returns the results by seed.
-fn run_all(seeds: Vec<u64>, jobs: u64) -> BTreeMap<u64, Option<Passed>> {
+fn run_all(seeds: Vec<u64>, jobs: u64, scenario: Scenario) -> BTreeMap<u64, Option<Passed>> {
     let (seeds, results) = (Mutex::new(seeds.into_iter()), Mutex::new(BTreeMap::new()));
     let next = || seeds.lock().expect("whole").next();
     let work = || {
         while let Some(seed) = next() {
-            let plan = Plan::from_seed(seed);
-            let result = catch_unwind(|| run(&plan)).unwrap_or_else(|_| Err(format!("{plan}\nit panicked")));
+            let result = catch_unwind(|| scenario(seed)).unwrap_or_else(|_| Err(format!("seed {seed} panicked")));
             let passed = result.inspect_err(|error| println!("FAILED: {error}\n")).ok();
             if let Some(passed) = passed.as_ref().filter(|passed| passed.is_late()) {
-                println!("LATE: {plan}{}\n", passed.timeline);
+                println!("LATE: seed {seed}: {}\n", passed.timeline);
             }
             let mut results = results.lock().expect("whole");
             results.insert(seed, passed);
@@ -75,17 +77,35 @@ fn late(results: &BTreeMap<u64, Option<Passed>>) -> Vec<u64> {
 
 #[test]
 fn seeded_faults_lose_nothing_and_heal() {
+    campaign(|seed| run(&Plan::from_seed(seed)));
+}
+
+#[test]
+fn seeded_rollbacks_never_leave_nodes_disagreeing_in_silence() {
+    let results = campaign(rollbacks::run);
+    for outcome in ["a node was outvoted", "a node had lost entries", "no majority agrees"] {
+        let seeds = results.values().flatten().filter(|passed| passed.timeline.contains(outcome));
+        println!("  {outcome}: {} seeds", seeds.count());
+    }
+}
+
+fn campaign(scenario: Scenario) -> BTreeMap<u64, Option<Passed>> {
+    // Two campaigns at once would make each other late.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+
     let (first, count) = (setting("QM_FIRST_SEED").unwrap_or(1), setting("QM_PARTITION_SEEDS"));
     let seeds: Vec<u64> = (first..first + count.unwrap_or(GATE_SEEDS)).collect();
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     let jobs = setting("QM_JOBS").unwrap_or(JOBS_PER_CORE * cores).min(seeds.len() as u64);
-    let results = run_all(seeds, jobs);
+    let results = run_all(seeds, jobs, scenario);
     let late_once = if count.is_some() { late(&results) } else { Vec::new() };
     assert_eq!(failed(&results), [0_u64; 0], "these seeds failed");
     if !late_once.is_empty() {
         println!("The late seeds run again, few at a time, in case the machine was too busy.");
-        let results = run_all(late_once, JOBS_AGAIN);
+        let results = run_all(late_once, JOBS_AGAIN, scenario);
         assert_eq!(late(&results), [0_u64; 0], "these seeds were late twice");
         assert_eq!(failed(&results), [0_u64; 0], "these seeds failed");
     }
+    results
 }

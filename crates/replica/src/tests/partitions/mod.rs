@@ -3,12 +3,15 @@
 //! Each test is a [`Plan`], and [`run::run`] checks the same things in all of them.
 
 mod campaign;
+mod catch_up;
 mod clients;
+mod conflicts;
 mod history;
 mod invariants;
 mod lost_disk;
 pub(crate) mod network;
 mod plan;
+mod rollbacks;
 mod run;
 mod testbed;
 
@@ -28,7 +31,7 @@ fn check<const STEPS: usize>(nodes: usize, steps: [Step; STEPS]) {
 
 fn check_plan(plan: &Plan) {
     let passed = run::run(plan).unwrap_or_else(|error| panic!("{error}"));
-    println!("{plan}{}", passed.timeline);
+    println!("{}", passed.timeline);
 }
 
 #[test]

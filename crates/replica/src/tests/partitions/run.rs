@@ -17,7 +17,7 @@ use super::testbed::{POLL_INTERVAL, Testbed};
 use super::{history, invariants, lost_disk};
 use crate::store::slow_disk::HANGS;
 use crate::tests::fixture::{LONG, Node, admin, long_deadline, usage};
-use crate::{Phase, ignore};
+use crate::{FlushPolicy, Phase, ignore};
 
 /// How long a write waits for its answer: the default of `request_timeout_ms`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,9 +27,9 @@ const AGREES_WITHIN: Duration = Duration::from_secs(5);
 const SERVES_WITHIN: Duration = Duration::from_secs(4);
 /// If they are slow, it gets the time of so many round trips and syncs more: for elections, and for the writes.
 const SLOW_ROUNDS: u32 = 16;
-/// And it gets so much more if a disk hangs: the time until that is known.
+/// Extra time allowed for detecting a hung disk.
 const HANG_NOTICED: Duration = Duration::from_secs(2);
-/// And so much more if the logs are purged: the time to send and install a snapshot.
+/// Extra time allowed for sending and installing a snapshot.
 const SNAPSHOT_TIME: Duration = Duration::from_secs(5);
 /// The time between two drops of connections: enough to connect and send requests again.
 const BETWEEN_DROPS: Duration = Duration::from_millis(350);
@@ -47,6 +47,8 @@ pub(super) enum Goal {
     Agreement,
     /// All nodes take writes after healing.
     Recovery,
+    /// Nodes with different histories report that.
+    ConflictReported,
 }
 
 /// How long it took to reach a goal, and how long it should take on an idle machine.
@@ -83,7 +85,7 @@ pub(super) fn run(plan: &Plan) -> Result<Passed, String> {
 }
 
 async fn run_on_testbed(plan: &Plan) -> Result<Passed, String> {
-    let testbed = Testbed::start(plan.nodes).await;
+    let testbed = Testbed::start(plan.nodes, FlushPolicy::default()).await;
     let catch_up = if plan.purges { SNAPSHOT_TIME } else { Duration::ZERO };
     let run = Run { testbed: &testbed, clients: Clients::new(&testbed), waits: RefCell::default(), catch_up };
     let ended = tokio::select! {
@@ -97,7 +99,7 @@ async fn run_on_testbed(plan: &Plan) -> Result<Passed, String> {
     let calls = run.clients.calls.take();
     let operations = calls.len();
     history::check(calls)?;
-    Ok(Passed { operations, waits: run.waits.take(), timeline: testbed.timeline() })
+    Ok(Passed { operations, waits: run.waits.take(), timeline: format!("{plan}{}", testbed.timeline()) })
 }
 
 async fn within<T>(what: &str, work: impl Future<Output = T>) -> Result<T, String> {

@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::lost_disk;
 use super::network::Network;
-use super::plan::Conditions;
-use crate::ignore;
-use crate::node::background::renew_snapshot;
+use super::plan::{Conditions, Fault};
+use crate::node::purge::renew_snapshot;
 use crate::store::slow_disk::set_sync_time;
 use crate::tests::fixture::{Fixture, Node, long_deadline};
+use crate::{FlushPolicy, ignore};
 
 /// The pause between two polls.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,9 +38,9 @@ pub(super) struct Testbed {
 
 impl Testbed {
     /// Forms a cluster of so many voters.
-    pub(super) async fn start(size: usize) -> Testbed {
+    pub(super) async fn start(size: usize, flush_policy: FlushPolicy) -> Testbed {
         let network = Arc::<Network>::default();
-        let fixture = Fixture::on(Arc::clone(&network));
+        let fixture = Fixture::on(Arc::clone(&network), flush_policy);
         let mut nodes = vec![fixture.first().await];
         while nodes.len() < size {
             let (node, deadline) = (fixture.join(&nodes[0]).await, long_deadline());
@@ -106,6 +106,23 @@ impl Testbed {
         let mut ids = self.ids();
         ids.sort_by_key(|&id| Some(id) != leader);
         ids
+    }
+
+    /// Transfers leadership to a node, once that is possible.
+    pub(super) async fn make_leader(&self, id: u64) {
+        let node = self.node(id);
+        let deadline = long_deadline();
+        node.wait_until_serving().await;
+        while let Err(error) = node.replica.transfer(id, deadline).await {
+            assert!(Instant::now() < deadline, "node {id} does not become the leader: {error}");
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Like [`Testbed::impose`], for faults that rank the nodes by id.
+    pub(super) async fn set_faults(&self, faults: &[Fault]) {
+        self.note(&format!("{faults:?}"));
+        self.impose(&Conditions::new(faults, &self.ids())).await.expect("only an empty disk can fail");
     }
 
     /// Replaces the faults.

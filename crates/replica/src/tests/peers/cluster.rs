@@ -22,6 +22,7 @@ use crate::peers::messages::{
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use crate::peers::{Peers, RequestHandler, ServeOptions, Stopped, Timeouts, serve};
+use crate::tests::fixture::wait_until;
 use crate::types::{Batch, SnapshotFiles, TypeConfig};
 
 type Node = Raft<TypeConfig, Machine>;
@@ -218,7 +219,7 @@ async fn three_nodes_agree_and_outlive_their_leader() {
     for node in [&two, &three] {
         node.has(&written).await;
     }
-    assert!(two.peers.reverted().is_empty() && three.peers.reverted().is_empty());
+    assert!(two.peers.history().rejected(|_| true).is_empty() && three.peers.history().rejected(|_| true).is_empty());
     two.stop().await;
     three.stop().await;
 }
@@ -274,19 +275,11 @@ async fn a_follower_that_lost_its_log_is_refused_by_the_leader_and_the_others_go
     two.has(&(0..20).collect::<Vec<_>>()).await;
     let address = two.stop().await;
     let two = start(&keys, 2, Log::default(), address).await;
-    let caught = tokio::time::timeout(TIMEOUT, async {
-        while one.peers.reverted().is_empty() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    });
-    caught.await.expect("the leader notices");
-    assert_eq!(one.peers.reverted(), [2]);
+    wait_until("the leader notices", || one.peers.history().allows_raft(2).is_err()).await;
+    assert_eq!(one.peers.history().rejected(|_| true), [(2, crate::peers::Conflict::LostEntries)].into());
     one.write(20).await;
     three.has(&(0..=20).collect::<Vec<_>>()).await;
     assert_eq!(two.machine.applied(), Vec::<u8>::new());
-    let deadline = tokio::time::Instant::now() + TIMEOUT;
-    let refused = two.peers.join(1, &one.address.to_string(), PeerCall::Status, deadline).await.expect_err("refused");
-    assert!(refused.to_string().contains("disk was rolled back"), "it hears why: {refused}");
     for node in [one, two, three] {
         node.stop().await;
     }

@@ -181,7 +181,9 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
-            PeerCall::Obstacles => PeerReply::Obstacles(crate::types::Obstacles::default()),
+            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) => {
+                PeerReply::Obstacles(crate::types::Obstacles::default())
+            }
             PeerCall::Health => PeerReply::Health(crate::types::NodeHealth::default()),
             PeerCall::Build => PeerReply::Build(Build::own()),
             PeerCall::Status => PeerReply::Status(PeerStatus { applied_seq: 1, ..PeerStatus::default() }),

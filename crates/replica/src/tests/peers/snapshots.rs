@@ -48,7 +48,10 @@ async fn a_snapshot_of_several_files_arrives_as_it_was_sent() {
         std::fs::write(dir.path().join(name), content).expect("written");
     }
     let peer = one.get_or_add(2, &member(two.address));
-    let response = one.send_snapshot(&peer, vote(), meta(), dir.path()).await.expect("installed");
+    let response = one
+        .send_snapshot(&peer, vote(), meta(), &crate::types::SnapshotFiles::new(dir.path().to_owned()))
+        .await
+        .expect("installed");
     assert_eq!(response.vote, vote());
     assert!(*lock(&two.double.installed) == files(), "every byte of every file");
     assert_eq!(one.acknowledged(2).map(|known| known.last), Some(log_id(40)));

@@ -17,10 +17,9 @@ use tokio::time::{sleep, timeout_at};
 use super::double::{Endpoint, Keys, member, plain, soon};
 use crate::peers::Peers;
 use crate::peers::client::lock;
-use crate::peers::messages::{
-    AppendRequest, AppendResult, LeaderId, LogId, PeerCall, PeerReply, RpcError, Vote, VoteRequest,
-};
+use crate::peers::messages::{AppendRequest, AppendResult, LeaderId, LogId, PeerCall, RpcError, Vote, VoteRequest};
 use crate::peers::raft_network::Network;
+use crate::tests::fixture::wait_until;
 use crate::types::{Batch, Member};
 
 fn option() -> RPCOption {
@@ -109,7 +108,7 @@ async fn a_conflict_ends_the_session_and_the_connection_stays_usable() {
     }
     assert_eq!(session(&mut network, vec![request(None, Some(3))]).await, [Ok(Ok(Some(log_id(3))))]);
     assert_eq!(one.traffic()[&2].failures, 0, "no connection broke");
-    assert!(one.reverted().is_empty());
+    assert!(one.history().rejected(|_| true).is_empty());
     two.stop().await;
 }
 
@@ -132,7 +131,7 @@ async fn a_session_that_is_given_up_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_peer_whose_log_went_back_is_refused_until_it_is_removed() {
+async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() {
     let keys = Keys::new();
     let two = Endpoint::start(keys.tls(2)).await;
     let one = two.caller(keys.tls(1));
@@ -144,17 +143,16 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_is_removed() {
     *lock(&two.double.log) = Some(log_id(4));
     let caught = session(&mut heartbeats, vec![request(Some(10), None)]).await;
     assert!(matches!(caught[..], [Err(RPCError::Unreachable(_))]), "{caught:?}");
-    assert_eq!(one.reverted(), [2]);
+    assert_eq!(one.history().rejected(|_| true), [(2, crate::peers::Conflict::LostEntries)].into());
     let refused = session(&mut entries, vec![request(Some(4), Some(11))]).await;
     assert!(matches!(refused[..], [Err(RPCError::Unreachable(_))]), "{refused:?}");
     let vote = entries.vote(VoteRequest::new(Vote::new(9, 1), None), option()).await;
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "its vote is not asked for: {vote:?}");
-    assert!(one.call(2, PeerCall::Status, soon()).await.is_err());
+    assert!(one.call(2, PeerCall::Propose { intents: Vec::new() }, soon()).await.is_err());
 
-    one.set_members(&[].into());
-    assert!(one.reverted().is_empty());
-    one.set_members(&[(2, member(two.address))].into());
-    assert!(matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_))));
+    *lock(&two.double.log) = Some(log_id(10));
+    wait_until("the suspension ends", || one.history().allows_raft(2).is_ok()).await;
+    assert_eq!(session(&mut entries, vec![request(Some(10), Some(11))]).await, [Ok(Ok(Some(log_id(11))))]);
     two.stop().await;
 }
 

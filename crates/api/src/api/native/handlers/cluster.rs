@@ -257,6 +257,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
             drops_records: full.drops_records,
         }),
         skips_merges: room.skips_merges,
+        state_differs: member.state_differs,
     }
 }
 

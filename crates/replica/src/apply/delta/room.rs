@@ -1,0 +1,74 @@
+//! Checks that a snapshot fits on the disk before it is received.
+
+use std::io;
+
+use quartermaster_core::domain::cluster::settings::Settings;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::time::Day;
+
+use super::Header;
+use crate::apply::retention::{self, Cause};
+use crate::apply::{kept_checkpoints, room};
+use crate::node::shared::Shared;
+use crate::peers::messages::Disk;
+use crate::peers::snapshot_send::check_space;
+use crate::store::{StateDb, StoreError};
+
+/// Fails unless the disk has room for a snapshot of this size.
+pub(crate) fn check_room(shared: &Shared, bytes: u64) -> io::Result<()> {
+    let space = shared.journal.with_db(StateDb::space).map_err(io::Error::other)?;
+    check_space(Disk { free_bytes: space.free, total_bytes: space.total }, bytes)
+}
+
+/// Like [`check_room`], but first drops old days if that makes enough room.
+///
+/// A node that was down still has the days that its peers have dropped in the meantime. A disk that is sized for the
+/// retention cannot hold those and the missed days together.
+pub(super) fn make_room(shared: &Shared, header: &Header, settings: &Settings) -> io::Result<()> {
+    if check_room(shared, header.bytes).is_ok() {
+        return Ok(());
+    }
+
+    let _dropping = shared.maintenance.lock_dropping();
+    shared.snapshots.release();
+    let dropped = shared.journal.with_db(|db| drop_days(shared, db, header, settings));
+    dropped.map_err(io::Error::other)?;
+    check_room(shared, header.bytes)
+}
+
+/// Drops the fewest days that make room, and only days that this node would have dropped had it been running.
+fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings) -> Result<(), StoreError> {
+    let days = &header.position.days;
+    let Some(&(last_day, _)) = days.last() else { return Ok(()) };
+    let dropped = retention::dropped(db)?;
+
+    let expired = if header.dropped_for_room { 0 } else { header.dropped };
+    let mut limit = expired;
+    if shared.drop_when_full && shared.published.newest().state.rules.drops_usage_when_full() {
+        limit = limit.max(room::droppable(days, Day(last_day.0 + 1), dropped).last().map_or(0, |(_, end)| *end));
+    }
+    // The node must be able to restart from its own checkpoint if the transfer fails.
+    limit = limit.min(db.newest_checkpoint()?.map_or(0, |checkpoint| checkpoint.seq()));
+
+    // The first candidate drops nothing, because a merge may still have to free the space of an earlier drop.
+    let mut ends = vec![dropped];
+    ends.extend(days.iter().map(|(_, end)| *end).filter(|end| (dropped + 1..=limit).contains(end)));
+
+    let space = db.space()?;
+    let checkpoints = kept_checkpoints::older(db)?;
+    let is_enough = |&(&end, rows): &(&u64, u64)| {
+        let checkpoints: u64 = checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum();
+        check_space(Disk { free_bytes: space.free + rows + checkpoints, total_bytes: space.total }, header.bytes)
+            .is_ok()
+    };
+    let Some((&upto, _)) = ends.iter().zip(db.freed_by_dropping(&ends, space)?).find(is_enough) else { return Ok(()) };
+
+    if upto > dropped {
+        let cause = if upto <= expired { Cause::Expired } else { Cause::NoRoom };
+        retention::drop_upto(db, upto, &header.position, settings, cause)?;
+        tracing::warn!(last = upto, "dropped the oldest usage records to make room for those that this node missed");
+    }
+
+    // Merges normally follow flushes, but a node that is waiting for a snapshot flushes nothing.
+    db.free_dropped(db.space()?)
+}

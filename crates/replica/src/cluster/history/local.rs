@@ -1,0 +1,178 @@
+//! Describes this node's data to the peer transport, and compares it with that of a peer.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock, Weak};
+
+use openraft::alias::StoredMembershipOf;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::base::BoxFuture;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::rules::Rules;
+
+use crate::PageBack;
+use crate::log::WeakLog;
+use crate::node::shared::Shared;
+use crate::peers::history::{Applied, History, LocalData, Summary, index};
+use crate::types::TypeConfig;
+
+/// The data of a running replica. The references are weak, because [`Shared`] owns this value.
+pub(super) struct Data {
+    pub shared: Weak<Shared>,
+    pub log: WeakLog,
+    pub run: u64,
+    pub bootstrap: OnceLock<Hash>,
+}
+
+impl LocalData for Data {
+    fn history(&self) -> History {
+        let Some(shared) = self.shared.upgrade() else { return History::default() };
+        if self.bootstrap.get().is_none()
+            && let Some(mark) = bootstrap_mark(&shared)
+        {
+            self.bootstrap.get_or_init(|| mark);
+        }
+
+        // Use the metrics, because openraft does not respond while it saves a vote. They are empty right after startup.
+        let newest = shared.raft().map(|raft| Arc::clone(&raft.server_metrics().borrow_watched().membership_config));
+        let applied = Arc::clone(&shared.published.newest().membership);
+        let newest = newest.filter(|newest| newest.log_id() >= applied.log_id()).unwrap_or(applied);
+
+        let has_entries = self.log.end().is_some_and(|end| end.last.is_some());
+        history(&shared, has_entries, self.bootstrap.get().copied(), &newest)
+    }
+
+    fn requires_summaries(&self) -> bool {
+        self.shared.upgrade().is_some_and(|shared| shared.published.newest().state.rules.requires_history_summaries())
+    }
+
+    fn summarize(&self, theirs: Option<Summary>) -> BoxFuture<'_, Option<Summary>> {
+        Box::pin(async move {
+            let shared = self.shared.upgrade()?;
+            let applied = applied(&shared);
+            let end = self.log.end()?;
+            let mut own = Summary {
+                run: self.run,
+                applied,
+                vote: end.vote,
+                last_log: end.last,
+                leads: end.elected == Some(shared.node),
+                has_served: shared.has_served.load(Ordering::Relaxed),
+                acknowledged: None,
+                diverged_from: None,
+            };
+
+            let log = self.log.clone();
+            read_journal(&shared, move |shared| {
+                own.applied.audit = last_audit_record(shared, applied.seq);
+                if let Some(theirs) = theirs
+                    && has_diverged(shared, &log, &own, &theirs)
+                {
+                    own.diverged_from = Some(theirs.run);
+                }
+                own
+            })
+            .await
+        })
+    }
+
+    fn stop(&self, peer: u64, reason: &str) {
+        if let Some(shared) = self.shared.upgrade() {
+            super::stop_for_lost_data(&shared, peer, reason);
+        }
+    }
+}
+
+/// Runs `read` on a blocking thread. Only one such read runs at a time, so that a hung disk cannot use up the threads.
+pub(super) async fn read_journal<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    read: impl FnOnce(&Shared) -> T + Send + 'static,
+) -> Option<T> {
+    let turn = Arc::clone(&shared.history_reads).lock_owned().await;
+    let shared = Arc::clone(shared);
+    let task = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        read(&shared)
+    });
+    task.await.ok()
+}
+
+/// Returns the end of what this node has applied, without the audit record.
+pub(super) fn applied(shared: &Shared) -> Applied {
+    let published = shared.published.newest();
+    let heads = published.state.heads;
+    Applied { log: published.log, seq: heads.seq, digest: heads.digest(), audit: None }
+}
+
+fn last_audit_record(shared: &Shared, upto: u64) -> Option<(u64, Hash)> {
+    let page = shared.journal.page_back(PageBack { before: upto + 1, limit: 1, audit_only: true }).ok()?;
+    page.first().map(|record| (record.seq, record.digest))
+}
+
+/// Returns true if it is certain that the two nodes have different histories. `own` must be the later summary.
+fn has_diverged(shared: &Shared, log: &WeakLog, own: &Summary, theirs: &Summary) -> bool {
+    // This leader would replace entries that the peer has applied.
+    if own.must_hold_entries_of(theirs)
+        && (index(own.last_log) < index(theirs.applied.log) || log.holds(theirs.applied.log) == Some(false))
+    {
+        return true;
+    }
+
+    includes(shared, log, &own.applied, &theirs.applied) == Some(false)
+}
+
+/// Returns whether this node's history, which ends at `own`, passes through `theirs`. Returns `None` if it cannot tell,
+/// because it is behind, has dropped the record, or cannot read it.
+pub(super) fn includes(shared: &Shared, log: &WeakLog, own: &Applied, theirs: &Applied) -> Option<bool> {
+    if own.contradicts(theirs) {
+        return Some(false);
+    }
+    if own.log < theirs.log {
+        return None;
+    }
+
+    // Right after a snapshot is installed, the log may still hold entries that were never committed.
+    if log.holds(own.log) == Some(true) && log.holds(theirs.log) == Some(false) {
+        return Some(false);
+    }
+
+    if own.seq == theirs.seq {
+        return Some(true);
+    }
+    if let Some(record) = shared.journal.get(theirs.seq).ok()? {
+        return Some(record.digest == theirs.digest);
+    }
+
+    let (seq, digest) = theirs.audit?;
+    let record = shared.journal.get(seq).ok()?;
+    if record.is_some_and(|record| record.digest == digest) { None } else { Some(false) }
+}
+
+pub(super) fn bootstrap_mark(shared: &Shared) -> Option<Hash> {
+    if shared.published.newest().state.heads.seq == 0 {
+        return None;
+    }
+    shared.journal.get(1).ok().flatten().map(|first| first.digest)
+}
+
+/// `newest` is the last membership in the log, committed or not.
+pub(super) fn history(
+    shared: &Shared,
+    has_entries: bool,
+    bootstrap: Option<Hash>,
+    newest: &StoredMembershipOf<TypeConfig>,
+) -> History {
+    let published = shared.published.newest();
+    let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
+    // After a crash, a node's applied position may be lower than before. However, a final configuration with several
+    // voters always follows a committed joint configuration, so it counts as evidence even if it has not been applied
+    // yet.
+    let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
+    History {
+        bootstrap,
+        has_log: has_entries || published.log.is_some(),
+        is_strict: published.state.rules.requires_founding_mark(),
+        voters: newest.voter_ids().collect(),
+        membership: index(if has_several_voters { newest } else { &published.membership }),
+        only_voter_at: index(newest).filter(|_| newest.voter_ids().eq([shared.node])),
+    }
+}

@@ -1,0 +1,121 @@
+//! Stops this node if its data cannot be part of the cluster's history. `peers::history` explains how that is detected.
+//!
+//! Every verdict is stored in the `conflict` file, next to the data that it applies to.
+
+mod local;
+pub(crate) mod poll;
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::sync::{Arc, OnceLock};
+
+use local::{bootstrap_mark, history};
+
+use crate::log::LogHandle;
+use crate::node::shared::{Dirs, Raft, Shared};
+use crate::node::start::StartError;
+use crate::peers::history::{Applied, Conflict};
+use crate::peers::messages::{LogId, Vote};
+use crate::store::{Ballast, REPLACE, durable};
+use crate::types::Phase;
+
+/// Supplies this node's data to the peer transport. `run` identifies this process.
+pub(crate) fn announce(shared: &Arc<Shared>, log: &LogHandle, run: u64) {
+    let data = local::Data { shared: Arc::downgrade(shared), log: log.downgrade(), run, bootstrap: OnceLock::new() };
+    shared.peers.history().set_data(data);
+}
+
+/// Returns true if this node's history is known to pass through the given position.
+pub(crate) async fn includes(shared: &Arc<Shared>, log: &LogHandle, theirs: Applied) -> bool {
+    let own = local::applied(shared);
+    let log = log.downgrade();
+    local::read_journal(shared, move |shared| local::includes(shared, &log, &own, &theirs)).await == Some(Some(true))
+}
+
+/// Returns false, and suspends the leader, if one of its entries contradicts what this node has applied. openraft would
+/// skip or replace the applied entries. The greeting detects this earlier, unless the leader runs an older version.
+pub(crate) fn accepts_entries(
+    shared: &Shared,
+    log: &LogHandle,
+    leader: &Vote,
+    entries: impl IntoIterator<Item = LogId>,
+) -> bool {
+    let Some(applied) = shared.published.newest().log else { return true };
+    let contradicts = |entry: LogId| {
+        (entry.index <= applied.index && entry > applied) || (entry.index >= applied.index && entry < applied)
+    };
+
+    // A deposed leader may have entries that were never committed, and openraft rejects it anyway.
+    if !entries.into_iter().any(contradicts) || Some(leader.leader_id) < log.voted_leader() {
+        return true;
+    }
+    shared.peers.history().suspend(leader.leader_id.node_id, Conflict::Diverged);
+    false
+}
+
+/// Stops this node permanently when a peer's history proves that this node has lost data. If this node is the only
+/// voter, it would otherwise go on acknowledging writes that the real cluster never sees.
+pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
+    let mut evidence = shared.peers.history().evidence();
+    evidence.mark_changed();
+    while evidence.changed().await.is_ok() {
+        let Some((peer, theirs)) = evidence.borrow_and_update().clone() else { continue };
+        // The greeting used openraft's metrics, which can lag. Check again with its current state before stopping the
+        // node.
+        let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
+        let Ok(newest) = newest else { return };
+        let Some(conflict) =
+            history(&shared, log.last().is_some(), bootstrap_mark(&shared), &newest).has_lost(shared.node, &theirs)
+        else {
+            continue;
+        };
+        return stop_for_lost_data(&shared, peer, &conflict.to_string());
+    }
+}
+
+fn stop_for_lost_data(shared: &Shared, peer: u64, reason: &str) {
+    let dir = shared.dirs.root.display();
+    let advice = "If the node's own disk is not mounted, mount it; otherwise";
+    stop(shared, &format!("node {peer} rejects the data in {dir}: {reason}. {advice} {REPLACE}"));
+}
+
+fn stop_for_majority(shared: &Shared, majority: &BTreeSet<u64>) {
+    let nodes: Vec<String> = majority.iter().map(u64::to_string).collect();
+    let reason = format!(
+        "a majority of the voters (nodes {}) agree on a history that differs from the one in {}, which ends at record \
+         {}. If their disks were rolled back, this may be the only copy of acknowledged writes: keep it, and see \
+         \"Conflicting histories\" in docs/operations.md",
+        nodes.join(", "),
+        shared.dirs.root.display(),
+        local::applied(shared).seq,
+    );
+    stop(shared, &reason);
+}
+
+/// Stores the verdict and stops the node. This blocks the replica's thread, so that the node casts no vote in between.
+fn stop(shared: &Shared, reason: &str) {
+    if matches!(*shared.phase.borrow(), Phase::Failed(_)) && shared.dirs.conflict().exists() {
+        return;
+    }
+
+    // Without the file, a restarted node would vote again until it meets a peer that has the evidence.
+    let store = || durable::replace(&shared.dirs.conflict(), reason.as_bytes(), durable::PUBLIC);
+    if let Err(error) = Ballast::of(&shared.dirs.root).lend(store) {
+        tracing::error!(%error, "cannot record the conflict in the data directory");
+    }
+    shared.fail(reason);
+}
+
+/// Returns an error if a node was stopped for a conflict in this data directory.
+pub(crate) fn check_no_conflict(dirs: &Dirs) -> Result<(), StartError> {
+    let path = dirs.conflict();
+    match quartermaster_types::text::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(StartError::Other(format!("cannot read {}: {error}", path.display()))),
+        Ok(reason) => Err(StartError::Other(format!(
+            "{reason}. To keep this data instead, stop the other nodes permanently and run `quartermaster cluster \
+             rescue`. This verdict is stored in {}",
+            path.display()
+        ))),
+    }
+}

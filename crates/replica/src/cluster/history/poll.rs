@@ -1,0 +1,108 @@
+//! Compares this node's history with that of every peer, and stops the node if a majority agrees on another one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::local;
+use crate::node::shared::Shared;
+use crate::peers::history::{Conflict, SUMMARY_MESSAGES, Summary, index};
+use crate::peers::messages::{PeerCall, PeerReply};
+
+/// Pause between two rounds of comparisons.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time to wait for a peer. A running peer responds within four round trips, even over a new connection.
+const TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// Compares histories until the task is aborted or this node is outvoted.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    loop {
+        sleep(INTERVAL).await;
+        let summaries = compare_with_peers(&shared).await;
+        let Some(majority) = opposing_majority(&shared, &summaries).await else { continue };
+
+        // Tell all of them, so that their `status` shows the conflict instead of a node that is merely down.
+        for node in &majority {
+            shared.peers.history().mark_diverged(*node, summaries[node].run);
+        }
+        compare_with_peers(&shared).await;
+
+        return super::stop_for_majority(&shared, &majority);
+    }
+}
+
+/// Exchanges summaries with all peers, and returns those that arrived.
+pub(crate) async fn compare_with_peers(shared: &Arc<Shared>) -> BTreeMap<u64, Summary> {
+    let membership = Arc::clone(&shared.published.newest().membership);
+    let peers = membership.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node);
+    let comparisons = peers.map(|node| async move { Some((node, compare(shared, node).await?)) });
+    join_all(comparisons).await.into_iter().flatten().collect()
+}
+
+async fn compare(shared: &Arc<Shared>, node: u64) -> Option<Summary> {
+    let check = shared.peers.history();
+    let own = check.summary(node, None).await?;
+    let deadline = Instant::now() + TIMEOUT;
+
+    let reply = shared.peers.call(node, PeerCall::Compare(Box::new(own)), deadline).await;
+    if let Ok(PeerReply::Compared(theirs)) = reply {
+        check.compare(node, &theirs).await;
+        return Some(*theirs);
+    }
+
+    if shared.peers.messages(node).is_some_and(|messages| messages < SUMMARY_MESSAGES) {
+        compare_with_old_version(shared, node, deadline).await;
+    }
+    None
+}
+
+/// Collects the evidence that a peer with version 0.4 or older can give.
+async fn compare_with_old_version(shared: &Arc<Shared>, node: u64, deadline: Instant) {
+    let check = shared.peers.history();
+    if let Ok(PeerReply::Acknowledged(Some(entry))) = shared.peers.call(node, PeerCall::Acknowledged, deadline).await
+        && let Some(own) = check.summary(node, None).await
+        && check.check_own_log(node, &own, &entry).is_err()
+    {
+        return;
+    }
+
+    let Some(status) = shared.peer_statuses.get(node).map(|last| last.status) else { return };
+    let record = local::read_journal(shared, move |shared| shared.journal.get(status.applied_seq)).await;
+    if matches!(record, Some(Ok(Some(record))) if record.digest != status.digest) {
+        check.suspend(node, Conflict::Diverged);
+    }
+}
+
+/// Returns a majority of the voters that share a history which conflicts with this node's, if there is one.
+async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) -> Option<BTreeSet<u64>> {
+    let check = shared.peers.history();
+    let membership = Arc::clone(&shared.published.newest().membership);
+
+    for (&node, opponent) in summaries {
+        if !check.has_diverged(node) {
+            continue;
+        }
+
+        // Nodes that all differ from this one need not agree with each other, so ask them.
+        let requests = summaries.iter().map(|(&node, summary)| async move {
+            let call = PeerCall::Includes(Box::new(opponent.applied));
+            let reply = shared.peers.call(node, call, Instant::now() + TIMEOUT).await;
+
+            // The opponent may be a leader that lacks this node's last entries, but has applied nothing else yet.
+            // Nodes on both sides then include its position, and only those that lack the entries are on its side.
+            let lacks_entries = index(summary.last_log) <= index(opponent.last_log);
+            let is_opposed = reply == Ok(PeerReply::Includes(true)) && (check.has_diverged(node) || lacks_entries);
+            is_opposed.then_some(node)
+        });
+        let side: BTreeSet<u64> = join_all(requests).await.into_iter().flatten().collect();
+
+        let is_majority = |voters: &BTreeSet<u64>| voters.intersection(&side).count() * 2 > voters.len();
+        if membership.membership().get_joint_config().iter().all(is_majority) {
+            return Some(side);
+        }
+    }
+    None
+}

@@ -1,0 +1,39 @@
+//! Access to the log for comparing it with a peer's.
+
+use std::sync::Weak;
+
+use super::state::SharedLog;
+use super::{LogId, LogReader, Vote};
+
+/// A reference to the log that does not keep its database open.
+#[derive(Clone)]
+pub(crate) struct WeakLog(pub(super) Weak<SharedLog>);
+
+/// The vote and the last entry at one moment.
+pub(crate) struct LogEnd {
+    pub vote: Option<Vote>,
+    pub last: Option<LogId>,
+    /// The winner of the vote, if the vote was cast since the log was opened.
+    pub elected: Option<u64>,
+}
+
+impl WeakLog {
+    /// Returns the end of the log, or `None` if it is closed.
+    pub(crate) fn end(&self) -> Option<LogEnd> {
+        let shared = self.0.upgrade()?;
+        let view = shared.view();
+        let elected = match view.vote {
+            Some(vote) if vote.committed && view.vote_sync.is_some() => Some(vote.leader_id.node_id),
+            Some(_) | None => None,
+        };
+        Some(LogEnd { vote: view.vote, last: view.last, elected })
+    }
+
+    /// Returns whether the entry at the index of `id` has that id, or `None` if no entry can be read there. This
+    /// function may block.
+    pub(crate) fn holds(&self, id: Option<LogId>) -> Option<bool> {
+        let id = id?;
+        let entries = LogReader::new(self.0.upgrade()?).read(id.index, id.index.saturating_add(1), true).ok()?;
+        Some(entries.first()?.log_id == id)
+    }
+}

@@ -1,0 +1,120 @@
+//! What a node tells a peer about its log and journal since message set 5. These types are sent to peers, so their
+//! fields cannot change.
+
+use quartermaster_core::domain::name::Hash;
+use serde::{Deserialize, Serialize};
+
+use crate::peers::messages::{Acknowledged, LogId, Vote};
+use crate::peers::rollback_guard::log_went_back;
+use crate::types::encoding;
+
+/// The end of what a node has applied.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    /// The last applied log entry.
+    #[serde(with = "encoding")]
+    pub log: Option<LogId>,
+    /// The last record.
+    pub seq: u64,
+    /// The journal's digest at that record.
+    pub digest: Hash,
+    /// The number and digest of the last audit record. A peer may have dropped the last record, but never this one.
+    pub audit: Option<(u64, Hash)>,
+}
+
+impl Applied {
+    /// Returns true if no single history passes through both positions. Within one history, the log id and the record
+    /// number never fall as the log index rises.
+    pub(crate) fn contradicts(&self, other: &Applied) -> bool {
+        if self.seq == other.seq && self.digest != other.digest {
+            return true;
+        }
+
+        let falls = |earlier: &Applied, later: &Applied| {
+            index(earlier.log) <= index(later.log) && (earlier.log > later.log || earlier.seq > later.seq)
+        };
+        falls(self, other) || falls(other, self)
+    }
+}
+
+/// Returns the index of a log id. `None` sorts before every index.
+pub(crate) fn index(log: Option<LogId>) -> Option<u64> {
+    log.map(|log| log.index)
+}
+
+/// A node's description of its data for one peer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// A random number that identifies the sender's process. A verdict applies to one process, because the next one
+    /// may have another disk.
+    pub run: u64,
+    pub applied: Applied,
+    /// The sender's vote, which was read after `applied`.
+    #[serde(with = "encoding")]
+    pub vote: Option<Vote>,
+    /// The last entry in the sender's log.
+    #[serde(with = "encoding")]
+    pub last_log: Option<LogId>,
+    /// True if the sender's process has won the election for `vote`.
+    pub leads: bool,
+    /// True if the sender's process has caught up with a leader that a majority confirmed.
+    pub has_served: bool,
+    /// The last entry that the receiver acknowledged while the sender was its leader.
+    pub acknowledged: Option<Acknowledged>,
+    /// The receiver's `run`, if the sender has found that their histories differ. Often only one side can tell.
+    pub diverged_from: Option<u64>,
+}
+
+impl Summary {
+    /// Returns true if the node lacks an entry that it had acknowledged before this summary was taken.
+    pub(crate) fn has_lost(&self, acknowledged: &Acknowledged) -> bool {
+        // A majority has already continued with this data, and a single returning peer must not stop that majority.
+        // The loss then shows as diverged histories.
+        if self.has_served {
+            return false;
+        }
+
+        let last = self.last_log.max(self.applied.log);
+        log_went_back(self.vote.as_ref(), last.as_ref(), acknowledged)
+    }
+
+    /// Returns true if Raft guarantees that this node's log holds everything that the other node had applied earlier.
+    pub(crate) fn must_hold_entries_of(&self, earlier: &Summary) -> bool {
+        self.leads && self.vote.zip(earlier.vote).is_some_and(|(own, other)| own.leader_id >= other.leader_id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn applied(term: u64, index: u64, seq: u64, digest: u8) -> Applied {
+        Applied { log: Some(LogId::new(Vote::new(term, 1).leader_id, index)), seq, digest: [digest; 32], audit: None }
+    }
+
+    #[test]
+    fn positions_contradict_each_other_only_if_no_history_has_both() {
+        let own = applied(2, 10, 5, 1);
+        for (case, other, expected) in [
+            ("equal", own, false),
+            ("empty", Applied::default(), false),
+            ("more blank entries", applied(3, 12, 5, 1), false),
+            ("more records", applied(2, 12, 7, 2), false),
+            ("another digest", applied(2, 12, 5, 2), true),
+            ("another record number", applied(2, 10, 6, 2), true),
+            ("another term", applied(3, 10, 5, 1), true),
+            ("fewer records after more entries", applied(3, 12, 4, 2), true),
+            ("a later term after fewer entries", applied(3, 8, 4, 2), true),
+        ] {
+            assert_eq!([own.contradicts(&other), other.contradicts(&own)], [expected; 2], "{case}");
+        }
+    }
+
+    #[test]
+    fn a_deposed_leader_may_lack_applied_entries() {
+        let voted = |term| Summary { vote: Some(Vote::new_committed(term, 1)), ..Summary::default() };
+        let leader = Summary { leads: true, ..voted(3) };
+        assert_eq!([2, 3, 4].map(|term| leader.must_hold_entries_of(&voted(term))), [true, true, false]);
+        assert!(!voted(3).must_hold_entries_of(&voted(2)));
+    }
+}

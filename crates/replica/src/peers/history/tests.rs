@@ -1,0 +1,121 @@
+//! Tests of the verdicts on peers.
+
+use super::*;
+
+/// A voter of three, whose last membership change is at index 20.
+fn member() -> History {
+    History {
+        bootstrap: Some([1; 32]),
+        has_log: true,
+        is_strict: true,
+        voters: [1, 2, 3].into(),
+        membership: Some(20),
+        only_voter_at: None,
+    }
+}
+
+fn alone(index: u64) -> History {
+    History { voters: [1].into(), membership: Some(index), only_voter_at: Some(index), ..member() }
+}
+
+/// Returns the verdict of node 2, whose history is `own`, on node `peer`.
+fn verdict(own: &History, peer: u64, theirs: &History) -> Result<(), LinkError> {
+    HistoryCheck::default().check_founding(2, peer, [own, theirs, own])
+}
+
+#[test]
+fn new_and_lagging_members_are_accepted() {
+    let lagging = History { voters: [1].into(), membership: Some(0), is_strict: false, ..member() };
+    let unapplied = History { has_log: true, ..History::default() };
+    for (peer, theirs) in [(1, member()), (3, lagging.clone()), (3, unapplied), (4, History::default())] {
+        assert_eq!(verdict(&member(), peer, &theirs), Ok(()), "{theirs:?}");
+    }
+    assert_eq!(verdict(&lagging, 1, &alone(0)), Ok(()));
+    assert_eq!(verdict(&member(), 1, &alone(25)), Ok(()), "the cluster has shrunk");
+}
+
+#[test]
+fn another_bootstrap_is_rejected_whatever_its_size() {
+    for twin in [member(), alone(0), alone(25)] {
+        let twin = History { bootstrap: Some([2; 32]), ..twin };
+        assert_eq!(verdict(&member(), 1, &twin), Err(LinkError::Conflict(Conflict::OtherBootstrap)));
+    }
+}
+
+#[test]
+fn a_voter_that_lost_data_is_rejected() {
+    assert_eq!(verdict(&member(), 1, &alone(19)), Err(LinkError::Conflict(Conflict::RolledBack)));
+    assert_eq!(verdict(&member(), 3, &History::default()), Err(LinkError::Conflict(Conflict::Emptied)));
+    let before_rules_8 = History { is_strict: false, ..member() };
+    assert_eq!(verdict(&before_rules_8, 3, &History::default()), Ok(()), "0.2 promoted nodes that never ran");
+}
+
+#[test]
+fn a_node_learns_that_it_has_lost_data_and_blames_no_peer() {
+    let (check, empty) = (HistoryCheck::default(), History::default());
+    let result = check.check_founding(2, 1, [&empty, &member(), &empty]);
+    assert_eq!(result, Err(LinkError::OwnConflict(Conflict::Emptied)));
+    assert_eq!(*check.evidence().borrow(), Some((1, member())));
+    assert_eq!(check.rejected(|_| true), BTreeMap::new());
+}
+
+#[test]
+fn a_promotion_during_the_greeting_is_not_a_conflict() {
+    let follower = |index| History { membership: Some(index), ..member() };
+    assert_eq!(HistoryCheck::default().check_founding(2, 1, [&follower(5), &alone(5), &follower(7)]), Ok(()));
+    assert_eq!(HistoryCheck::default().check_founding(1, 2, [&alone(5), &follower(7), &follower(7)]), Ok(()));
+}
+
+/// Data under the given rules version.
+struct UnderRules(u32);
+
+impl LocalData for UnderRules {
+    fn history(&self) -> History {
+        History { is_strict: self.0 >= 8, ..member() }
+    }
+
+    fn requires_summaries(&self) -> bool {
+        self.0 >= 9
+    }
+
+    fn summarize(&self, _theirs: Option<Summary>) -> BoxFuture<'_, Option<Summary>> {
+        Box::pin(async { Some(Summary { run: 1, ..Summary::default() }) })
+    }
+
+    fn stop(&self, _peer: u64, reason: &str) {
+        panic!("stopped: {reason}")
+    }
+}
+
+#[test]
+fn an_old_peer_is_accepted_until_the_rules_require_newer_messages() {
+    for (rules, messages, expected) in
+        [(7, 3, Ok(())), (8, 3, Err(Conflict::Unmarked)), (8, 4, Ok(())), (9, 4, Err(Conflict::Downgraded))]
+    {
+        let check = HistoryCheck::default();
+        check.set_data(UnderRules(rules));
+        assert_eq!(check.check_old_version(3, messages), expected.map_err(LinkError::Conflict));
+    }
+}
+
+#[test]
+fn a_rejected_member_is_listed_until_it_is_accepted() {
+    let check = HistoryCheck::default();
+    assert!(check.reject(3, Conflict::Emptied).is_err());
+    assert_eq!(check.rejected(|_| true), [(3, Conflict::Emptied)].into());
+    assert_eq!(check.check_old_version(3, 4), Ok(()));
+    assert_eq!(check.rejected(|_| true), BTreeMap::new());
+}
+
+#[tokio::test]
+async fn a_divergence_lasts_until_either_node_restarts() {
+    let check = HistoryCheck::default();
+    check.set_data(UnderRules(9));
+
+    for (run, diverged_from, expected) in [(7, Some(99), false), (7, Some(1), true), (7, None, true), (8, None, false)]
+    {
+        let own = check.compare(3, &Summary { run, diverged_from, ..Summary::default() }).await.expect("a summary");
+        assert_eq!(own.diverged_from == Some(run), expected);
+        assert_eq!(check.allows_raft(3).is_err(), expected);
+    }
+}

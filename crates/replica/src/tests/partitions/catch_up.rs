@@ -1,0 +1,120 @@
+//! Tests of followers that are too far behind for the leader's log.
+
+use std::ops::Range;
+
+use super::plan::Fault::{Crash, Throttle};
+use super::testbed::Testbed;
+use crate::FlushPolicy;
+use crate::apply::verify::verify;
+use crate::tests::durability::checkpoint;
+use crate::tests::fixture::{Node, large_usage, wait_until};
+
+const KEEP_LOG_BYTES: u64 = 64 << 10;
+const REPORT_BYTES: u64 = 32 << 10;
+
+async fn start() -> Testbed {
+    let testbed = Testbed::start(3, FlushPolicy { keep_log_bytes: KEEP_LOG_BYTES, ..FlushPolicy::default() }).await;
+    testbed.make_leader(1).await;
+    testbed
+}
+
+async fn write(node: &Node, numbers: Range<u64>) {
+    for number in numbers {
+        node.insist(large_usage(number, REPORT_BYTES)).await.expect("a response");
+    }
+}
+
+async fn wait_for_purge(node: &Node) {
+    let log_bytes = || node.replica.stats().expect("statistics").log_bytes;
+    wait_until("the log is within its limit", || log_bytes() <= 4 * KEEP_LOG_BYTES).await;
+}
+
+/// Stops node 3, and writes so much that it needs a snapshot.
+async fn miss(testbed: &Testbed, numbers: Range<u64>) {
+    testbed.node(3).wait_for_record(testbed.node(1).applied_seq()).await;
+    testbed.node(3).replica.stop().await;
+    testbed.set_faults(&[Crash(vec![2])]).await;
+    write(&testbed.node(1), numbers).await;
+    for id in [1, 2] {
+        wait_for_purge(&testbed.node(id)).await;
+    }
+}
+
+/// Checks that a node catches up by snapshot, and receives less than twice the reports that it has missed.
+async fn assert_receives_little(node: &Node, missed: u64) {
+    node.wait_until_serving().await;
+    let shared = node.cluster.parts();
+    let received: u64 = shared.peers.traffic().values().map(|traffic| traffic.received_bytes).sum();
+    assert!(shared.snapshots.installed().is_some());
+    assert!(received < 2 * missed * REPORT_BYTES, "{received} bytes");
+}
+
+async fn assert_caught_up(testbed: &Testbed) {
+    let expected = testbed.node(1).replica.status();
+    let node = testbed.node(3);
+    wait_until("node 3 catches up", || node.applied_seq() >= expected.applied_seq).await;
+    node.replica.stop().await;
+    testbed.stop().await;
+
+    let verified = verify(&node.dir, None, |_, _| {}).expect("an intact journal");
+    assert_eq!((verified.records, verified.digest), (expected.applied_seq, expected.digest));
+}
+
+#[tokio::test]
+async fn a_returning_follower_receives_only_what_it_missed() {
+    let testbed = start().await;
+    write(&testbed.node(1), 0..100).await;
+    checkpoint(&testbed.node(1)).await;
+    miss(&testbed, 100..116).await;
+
+    testbed.set_faults(&[]).await;
+    assert_receives_little(&testbed.node(3), 16).await;
+    assert_caught_up(&testbed).await;
+}
+
+#[tokio::test]
+async fn an_interrupted_transfer_leaves_the_old_state_usable() {
+    let testbed = start().await;
+    miss(&testbed, 0..40).await;
+    let dir = testbed.node(3).dir.clone();
+    let before = verify(&dir, None, |_, _| {}).expect("a journal");
+
+    testbed.set_faults(&[Throttle(vec![2])]).await;
+    let received = dir.join("snapshots/received");
+    wait_until("the transfer begins", || received.read_dir().is_ok_and(|mut files| files.next().is_some())).await;
+    testbed.set_faults(&[Crash(vec![2])]).await;
+    assert_eq!(verify(&dir, None, |_, _| {}).expect("a journal"), before);
+
+    testbed.set_faults(&[]).await;
+    assert_caught_up(&testbed).await;
+}
+
+#[tokio::test]
+async fn a_follower_catches_up_although_the_log_is_purged_during_the_transfer() {
+    let testbed = start().await;
+    write(&testbed.node(1), 0..60).await;
+    miss(&testbed, 60..84).await;
+
+    testbed.set_faults(&[Throttle(vec![2])]).await;
+    let is_sending = |id| testbed.node(id).cluster.parts().peers.oldest_snapshot_in_flight().is_some();
+    wait_until("the transfer begins", || is_sending(1) || is_sending(2)).await;
+    write(&testbed.node(1), 84..96).await;
+    wait_for_purge(&testbed.node(1)).await;
+    assert_receives_little(&testbed.node(3), 36).await;
+    assert_caught_up(&testbed).await;
+}
+
+#[tokio::test]
+async fn a_slow_follower_does_not_keep_the_leader_from_purging_its_log() {
+    let testbed = start().await;
+    testbed.set_faults(&[Throttle(vec![2])]).await;
+    let leader = testbed.node(1);
+    write(&leader, 0..200).await;
+
+    wait_for_purge(&leader).await;
+    let purged = leader.replica.stats().expect("statistics").purged;
+    assert!(purged > Some(testbed.node(3).cluster.parts().published.newest().index()), "the purge waited for node 3");
+
+    testbed.set_faults(&[]).await;
+    assert_caught_up(&testbed).await;
+}
