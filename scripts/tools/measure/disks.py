@@ -67,7 +67,8 @@ class Disk:
 
     def write_some_back(self, rng: random.Random) -> None:
         """Lets the kernel write a random part of some files, as it may at any time."""
-        for path in self.path.rglob("*"):
+        # Unlike `rglob`, this tolerates a directory that the process removed just before it stopped.
+        for path in (Path(folder, name) for folder, _, names in os.walk(self.path) for name in names):
             if path.is_file() and rng.random() < 0.5:
                 with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
                     size = os.fstat(file.fileno()).st_size + 1
