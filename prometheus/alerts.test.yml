@@ -963,6 +963,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: native }
             exp_annotations: { summary: 2 failed logins per second on the native API, runbook_url: docs/monitoring.md#loginguessing }
+  # The burst on n3 lasts for only a minute.
+  - name: overload
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_http_shed_total{job="quartermaster",cluster="c1",instance="n1",work="waiting"}', values: '0+120x20' }
+      - { series: 'quartermaster_http_refused_connections_total{job="quartermaster",cluster="c1",instance="n2",limit="address"}', values: '0+180x20' }
+      - { series: 'quartermaster_http_shed_total{job="quartermaster",cluster="c1",instance="n3",work="usage"}', values: '0x8 900x11' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: NodeOverloaded
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
+            exp_annotations: { summary: n1 is overloaded and turns away 2 requests per second, runbook_url: docs/monitoring.md#nodeoverloaded }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n2 }
+            exp_annotations: { summary: n2 is overloaded and turns away 3 requests per second, runbook_url: docs/monitoring.md#nodeoverloaded }
   # Time starts at 0. Token 7 is revoked after 30 minutes; only n3, which is cut off, still has token 9.
   - name: tokens
     interval: 1m

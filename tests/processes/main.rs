@@ -42,6 +42,7 @@ mod offline;
 mod oidc;
 mod outages;
 mod output;
+mod overload;
 mod overview;
 mod past;
 mod pools;

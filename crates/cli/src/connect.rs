@@ -343,13 +343,22 @@ impl ClientOptions {
         self.client_with(credential, None)
     }
 
-    fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
+    /// Returns the settings for callers that create many clients.
+    pub(super) fn config(&self) -> Result<ClientConfig, Failure> {
+        self.config_with(self.credential()?)
+    }
+
+    fn config_with(&self, credential: Credential) -> Result<ClientConfig, Failure> {
         let ca_pem = self.ca_pem()?;
         let mut nodes = self.given_nodes();
         if nodes.is_empty() {
             nodes = self.stored().map_or_else(|| vec![DEFAULT_ADDR.to_owned()], |stored| stored.addr.clone());
         }
-        let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
+        Ok(ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() })
+    }
+
+    fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
+        let config = self.config_with(credential)?;
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
         super::times::set_cluster(&config, proxy.as_ref(), id_token);
         let client = Client::with_proxy(config, proxy)?;

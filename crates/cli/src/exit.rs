@@ -241,6 +241,8 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
         "the node's certificate is not valid yet, so this machine's clock may be behind: check `date`".to_owned()
     } else if find(AttemptKind::CertificateUntrusted).is_some() {
         return (Some(Cause::Untrusted), "specify the cluster's CA with --ca ca.pem or QUARTERMASTER_CA".to_owned());
+    } else if find(AttemptKind::ConnectionClosed).is_some() {
+        "the node may be overloaded, or a proxy cannot reach it: check the node's log, or try another node".to_owned()
     } else if let Some(attempt) = find(AttemptKind::NotTls) {
         format!("that port serves plain HTTP: use --addr {}", attempt.node.replacen("https://", "http://", 1))
     } else if let Some(attempt) = tried.iter().find(has_web_port) {

@@ -36,10 +36,13 @@ pub enum AttemptKind {
     CertificateUntrusted,
     /// Any other failure, such as a timeout or a node without a leader.
     Other,
+    /// The server accepted the connection and then closed it, as a node does at its connection limit.
+    ConnectionClosed,
 }
 
 /// The label of each kind. The first label that matches is used.
-const LABELS: [(AttemptKind, &str); 6] = [
+const LABELS: [(AttemptKind, &str); 7] = [
+    (AttemptKind::ConnectionClosed, "the server closed the connection"),
     (AttemptKind::ConnectionRefused, "connection refused"),
     (AttemptKind::NotTls, "the server does not use TLS"),
     (AttemptKind::CertificateNameMismatch, "invalid peer certificate: certificate not valid for name"),
@@ -81,10 +84,18 @@ impl AttemptKind {
             Some(rustls::Error::InvalidMessage(_)) => AttemptKind::NotTls,
             _ => match find_cause::<io::Error>(error).map(io::Error::kind) {
                 Some(io::ErrorKind::ConnectionRefused) => AttemptKind::ConnectionRefused,
+                _ if is_closed(error) => AttemptKind::ConnectionClosed,
                 _ => AttemptKind::Other,
             },
         }
     }
+}
+
+/// Returns true if the error, or one that it wraps, is a reset or an early end of the stream.
+fn is_closed(error: &(dyn Error + 'static)) -> bool {
+    let Some(error) = find_cause::<io::Error>(error) else { return false };
+    matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof)
+        || error.get_ref().is_some_and(|inner| is_closed(inner))
 }
 
 /// Returns the first error of type `E` in the chain of causes.
@@ -135,6 +146,7 @@ mod tests {
             (tls(CertificateError::UnknownIssuer.into()), AttemptKind::CertificateUntrusted),
             (tls(rustls::InvalidMessage::InvalidContentType.into()), AttemptKind::NotTls),
             (io::Error::new(io::ErrorKind::ConnectionRefused, "Verbindung abgelehnt"), AttemptKind::ConnectionRefused),
+            (io::Error::other(io::Error::from(io::ErrorKind::ConnectionReset)), AttemptKind::ConnectionClosed),
             (io::Error::other("no certificate store"), AttemptKind::Other),
         ] {
             assert_eq!(Attempt { node: String::new(), why: describe(&error) }.kind(), kind, "{error}");

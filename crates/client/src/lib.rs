@@ -115,6 +115,8 @@ pub use quartermaster_types::api as types;
 pub use request::{Reply, Request};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
+#[doc(hidden)]
+pub use seat::PLACE_EXPIRED;
 pub use seat::{Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
@@ -213,6 +215,16 @@ impl ClientConfig {
     }
 }
 
+/// Lets a load generator stand in for other machines and older versions.
+#[derive(Debug, Clone, Copy, Default)]
+#[doc(hidden)]
+pub struct Simulation {
+    /// The address to connect from.
+    pub address: Option<std::net::IpAddr>,
+    /// True to keep idle connections and to use long polls anywhere in a queue, as version 0.4 does.
+    pub keeps_connections: bool,
+}
+
 /// A client of one cluster. Cheap to clone; clones share connections and remember the same preferred node.
 #[derive(Clone)]
 pub struct Client {
@@ -239,6 +251,7 @@ struct Inner {
     id_token: Option<IdToken>,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
+    keeps_connections: bool,
     timeout: Duration,
     attempt_timeout: Option<Duration>,
     unreachable_patience: Option<Duration>,
@@ -273,6 +286,16 @@ impl Client {
     /// # Errors
     /// See [`Client::new`].
     pub fn with_proxy(config: ClientConfig, proxy: Option<Proxy>) -> Result<Client, ClientError> {
+        Client::simulated(config, proxy, Simulation::default())
+    }
+
+    /// Like [`Client::with_proxy`], for a load generator.
+    #[doc(hidden)]
+    pub fn simulated(
+        config: ClientConfig,
+        proxy: Option<Proxy>,
+        simulation: Simulation,
+    ) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
         if !(1..=MAX_NODES).contains(&nodes.len()) {
             return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, found {}", nodes.len())));
@@ -282,7 +305,8 @@ impl Client {
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: tls::node_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref())?,
+            http: tls::node_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref(), simulation)?,
+            keeps_connections: simulation.keeps_connections,
             proxy: proxy.filter(|_| needs_tls),
             has_own_ca: config.ca_pem.is_some(),
             nodes,

@@ -1,11 +1,15 @@
 //! The client's connection pool and its trusted certificates.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quartermaster_types::text;
 
 use super::connect_timeout::Connector;
-use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy};
+use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy, Simulation};
+
+/// How long an unused connection is kept. The next report or heartbeat comes after the node would have closed it anyway.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
 ///
@@ -24,12 +28,19 @@ pub(crate) fn node_client(
     ca_pem: Option<&[u8]>,
     needs_tls: bool,
     proxy: Option<&Proxy>,
+    simulation: Simulation,
 ) -> Result<reqwest::Client, ClientError> {
-    build(|| reqwest::Client::builder().connector_layer(tower_layer::layer_fn(Connector)), ca_pem, needs_tls, proxy)
+    let new_builder = || {
+        let builder = reqwest::Client::builder()
+            .connector_layer(tower_layer::layer_fn(Connector))
+            .local_address(simulation.address);
+        if simulation.keeps_connections { builder } else { builder.pool_idle_timeout(IDLE_TIMEOUT) }
+    };
+    build(new_builder, ca_pem, needs_tls, proxy)
 }
 
 fn build(
-    new_builder: fn() -> reqwest::ClientBuilder,
+    new_builder: impl Fn() -> reqwest::ClientBuilder,
     ca_pem: Option<&[u8]>,
     needs_tls: bool,
     proxy: Option<&Proxy>,

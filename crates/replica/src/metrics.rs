@@ -113,6 +113,7 @@ names! {
     HTTP_IN_FLIGHT = "quartermaster_http_requests_in_flight";
     HTTP_CONNECTIONS = "quartermaster_http_connections";
     HTTP_REFUSED_CONNECTIONS = "quartermaster_http_refused_connections_total";
+    HTTP_SHED = "quartermaster_http_shed_total";
     AUTH_FAILURES = "quartermaster_auth_failures_total";
     RATE_LIMITED = "quartermaster_rate_limited_total";
     TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
@@ -399,6 +400,8 @@ pub const ALL: &[Metric] = &[
         "Connections closed immediately because a limit was reached, by limit.",
     )
     .labelled(&["limit"], &[&["total"], &["address"]]),
+    recorded(HTTP_SHED, Counter, "Clients that an overloaded node told to come back later, by kind of work.")
+        .labelled(&["work"], &[&["waiting"], &["usage"], &["other"]]),
     recorded(AUTH_FAILURES, Counter, "Requests that failed authentication or authorization.").labelled(
         &["dialect", "reason"],
         &[

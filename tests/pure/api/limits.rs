@@ -180,27 +180,28 @@ async fn unknown_paths_are_404_and_wrong_methods_405_with_allow() {
     assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\n"), "{response}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn one_address_cannot_take_every_connection() {
+#[tokio::test]
+async fn idle_connections_cannot_fill_the_share_of_an_address() {
     let limits = Limits { connections_per_address: 4, ..Limits::default() };
     let server = Server::start(Serves::Api, limits).await;
     let mut idle = Vec::new();
-    for _ in 0..4 {
+    let mut kept = 0;
+    for _ in 0..20 {
         let mut stream = TcpStream::connect(server.listener.address).await.expect("connects");
         stream.write_all(b"GET /livez HTTP/1.1\r\nHost: q\r\n\r\n").await.expect("is sent");
-        let mut byte = [0];
-        stream.read_exact(&mut byte).await.expect("is answered");
+        let mut bytes = [0; 1_024];
+        let length = stream.read(&mut bytes).await.expect("is answered");
+        let response = String::from_utf8_lossy(&bytes[..length]);
+        assert!(response.contains("200 OK"), "{response}");
+
+        if response.contains("connection: close") {
+            read(&mut stream).await;
+        } else {
+            kept += 1;
+        }
         idle.push(stream);
     }
-    assert_eq!(server.send(&[b"GET /livez HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n"]).await, "");
-    drop(idle);
-    let mut answered = false;
-    for _ in 0..100 {
-        answered = answered
-            || server.send(&[b"GET /livez HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n"]).await.contains("200 OK");
-        tokio::task::yield_now().await;
-    }
-    assert!(answered, "a closed connection makes room for another one");
+    assert!((3..20).contains(&kept), "{kept} connections were kept");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -130,10 +130,19 @@ fn surely_not_done(error: &ApiError) -> bool {
 /// Finishes an error response in any dialect. A 5xx is logged and gets a header that tells the client whether it is
 /// safe to retry a write.
 #[must_use]
-pub fn finish_error_response(head: &Head, error: &ApiError, response: Response) -> Response {
+pub fn finish_error_response(head: &Head, error: &ApiError, mut response: Response) -> Response {
     if !response.status.is_server_error() {
         return response;
     }
+    if let ApiError::Unavailable(Unavailable::Overloaded { retry_after_s }) = error {
+        response.headers.retain(|(name, _)| name != "retry-after");
+        // There may be thousands of these each second, so the node logs a summary instead.
+        return response
+            .with("retry-after", &retry_after_s.to_string())
+            .with("connection", "close")
+            .with("quartermaster-write", "not-done");
+    }
+
     let status = response.status.as_u16();
     let request = head.id_text();
     let path = head.display_path();

@@ -24,6 +24,7 @@ pub mod request_metrics;
 pub mod response;
 pub mod rights;
 pub mod router;
+pub mod shedding;
 pub mod splunk;
 mod submit;
 mod wildcard;
@@ -100,6 +101,8 @@ pub struct Context {
     pub signer: Option<CurrentSigner>,
     /// Serializes requests that scan all audit records, because each scan is expensive.
     pub audit_scan_lock: Arc<tokio::sync::Mutex<()>>,
+    /// The requests that are using the last free connections.
+    pub last_reserve: shedding::LastReserve,
 }
 
 impl Context {
@@ -117,6 +120,7 @@ impl Context {
             offload: None,
             signer: None,
             audit_scan_lock: Arc::default(),
+            last_reserve: shedding::LastReserve::default(),
         }
     }
 

@@ -17,8 +17,9 @@ use super::offload::Offload;
 use super::request::{Body, Head, Request};
 use super::response::Response;
 use super::router::{PathParams, Route};
+use super::shedding::{self, USAGE_RETRY_SECONDS, Work};
 use super::{Call, Context, Dialect, Needs, request_metrics};
-use crate::auth::{AuthError, Caller, Credentials};
+use crate::auth::{AuthError, Caller, Credentials, PasswordQueue};
 
 /// Maximum body size (about 20 reports) for a quick request to always run on the thread that received it. That thread
 /// may also run the replica, where a few batches of 1,000 reports could delay heartbeats long enough to cause an
@@ -180,7 +181,10 @@ async fn authenticate_and_handle<D: Dialect>(
             let (known, credentials) = known.unzip();
             let (caller, view) = known.unzip();
             let mut call = Call { cx, head, route, path_params, body, caller, credentials, view };
-            let result = D::respond(&mut call).await;
+            let result = match shedding::admit(&call) {
+                Ok(_permit) => D::respond(&mut call).await,
+                Err(error) => Err(error),
+            };
             (result, call.body)
         }
         Err(error) => (Err(error), body),
@@ -205,6 +209,9 @@ async fn caller(
     let first = admit(cx, credentials, &view, head, route).await;
     match first {
         Ok(caller) => Ok((caller, view)),
+        Err(AuthError::Busy) if shedding::is_for_agents(route) => {
+            Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS))
+        }
         Err(error @ (AuthError::Busy | AuthError::LockedOut { .. })) => Err(error.into()),
         Err(error) if reads => Err(error.into()),
         Err(error) => {
@@ -236,7 +243,8 @@ async fn admit(
     head: &Head,
     route: &Route,
 ) -> Result<Caller, AuthError> {
-    let caller = cx.access.authenticate(credentials, &view.state, head.peer).await?;
+    let queue = if shedding::is_for_agents(route) { PasswordQueue::Agents } else { PasswordQueue::General };
+    let caller = cx.access.authenticate_in(queue, credentials, &view.state, head.peer).await?;
     if caller.closing && route.needs != Needs::Job {
         return Err(AuthError::Wrong);
     }

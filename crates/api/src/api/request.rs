@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::error::BadRequest;
 use super::pipeline::REQUEST_ID;
 use super::response::BodyStream;
+use super::shedding::Load;
 use super::submit::Preview;
 use crate::auth::Credentials;
 
@@ -47,6 +48,10 @@ pub struct Head {
     /// The request id for logs and responses. It contains only visible ASCII.
     pub id: HeaderValue,
     pub deadline: Instant,
+    /// How close the node is to its connection limits.
+    pub load: Load,
+    /// True if connections are arriving faster than the node can serve them.
+    pub is_backlogged: bool,
     /// The sequence number of the request's journal record, once it has one.
     pub record: RecordSeq,
     /// True if a write should be decided but not applied.
@@ -130,6 +135,8 @@ impl Head {
             peer,
             id,
             deadline,
+            load: Load::Normal,
+            is_backlogged: false,
             record: RecordSeq::default(),
             dry_run: false,
             preview: OnceLock::new(),

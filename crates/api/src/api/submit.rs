@@ -9,6 +9,7 @@ use quartermaster_core::domain::origin::{MAX_REASON_CHARS, Origin, client_addres
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Consistency, Reply, Unavailable, View};
@@ -86,7 +87,12 @@ impl Call {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
         }
         let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
-        let key = idempotency_key(&self.head, body)?;
+        let mut key = idempotency_key(&self.head, body)?;
+        // A repeated heartbeat must renew again, or its response would promise a lease that began earlier. The
+        // keys of a long queue would also displace those of the account's checkouts.
+        if matches!(command, Command::Seat(SeatCommand::Heartbeat { .. })) {
+            key = None;
+        }
         // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
         let reports = matches!(command, Command::ReportUsage { .. });
         let origin = if reports { None } else { Some(origin(&self.head)?) };

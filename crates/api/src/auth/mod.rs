@@ -150,11 +150,20 @@ impl Credentials {
     }
 }
 
+/// The queue in which a password waits to be checked. After a restart, the passwords of all agents arrive at once, and
+/// must not delay waiting jobs or administrators. The route selects the queue, so timing reveals nothing about an account.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PasswordQueue {
+    General,
+    Agents,
+}
+
 /// Authenticates the requests that a node receives.
 pub struct Access {
     replica: Replica,
     hasher: password::Hasher,
-    password_cache: password_cache::PasswordCache,
+    agent_hasher: password::Hasher,
+    password_cache: Arc<password_cache::PasswordCache>,
     failures: Arc<login_failures::Failures>,
     failure_log: failure_log::FailureLog,
     uses: token_use::PendingUses,
@@ -167,7 +176,8 @@ impl Access {
         Access {
             replica,
             hasher: password::Hasher::default(),
-            password_cache: password_cache::PasswordCache::default(),
+            agent_hasher: password::Hasher::default(),
+            password_cache: Arc::default(),
             failures: Arc::default(),
             failure_log: failure_log::FailureLog::default(),
             uses: token_use::PendingUses::default(),
@@ -189,7 +199,7 @@ impl Access {
         }
     }
 
-    /// Hashes a new password, in the same queue as all password checks.
+    /// Hashes a new password, in the general queue of password checks.
     ///
     /// # Errors
     /// Fails if the queue is full.
@@ -207,6 +217,17 @@ impl Access {
         state: &State,
         peer: IpAddr,
     ) -> Result<Caller, AuthError> {
+        self.authenticate_in(PasswordQueue::General, credentials, state, peer).await
+    }
+
+    /// Like [`Access::authenticate`], with a choice of the queue.
+    pub(crate) async fn authenticate_in(
+        &self,
+        queue: PasswordQueue,
+        credentials: &Credentials,
+        state: &State,
+        peer: IpAddr,
+    ) -> Result<Caller, AuthError> {
         match credentials {
             Credentials::Token(token) => by_token(token, state, &self.replica, &self.uses),
             Credentials::Verified(actor) => {
@@ -216,7 +237,8 @@ impl Access {
             // including those that use a token.
             Credentials::Password { user, password } => {
                 let address = client_address(state.rules, peer);
-                let known = Box::pin(self.by_password(user, password, state, &address)).await;
+                let known =
+                    Box::pin(self.by_password(user, password, Origin { address: &address, state, queue })).await;
                 if matches!(known, Err(AuthError::Wrong)) {
                     self.failure_log.record(user, peer.to_canonical());
                 }
@@ -225,12 +247,13 @@ impl Access {
         }
     }
 
-    async fn by_password(&self, user: &str, password: &str, state: &State, address: &str) -> Result<Caller, AuthError> {
+    async fn by_password(&self, user: &str, password: &str, origin: Origin<'_>) -> Result<Caller, AuthError> {
+        let Origin { address, state, .. } = origin;
         if let Some(retry_after_s) = self.locked(user, address, state) {
             return Err(AuthError::LockedOut { retry_after_s });
         }
         let account = state.accounts.users.get(user);
-        if !self.is_right(user, password, account, &Origin { address, state }).await? {
+        if !self.is_right(user, password, account, &origin).await? {
             return Err(AuthError::Wrong);
         }
         let caller = with_password(state, user)?;
@@ -252,16 +275,12 @@ impl Access {
         }
         let hash = account.map(|account| account.password.clone()).filter(|hash| !hash.is_empty());
         let Some(key) = self.password_cache.cache_key(user, hash.as_deref().unwrap_or_default(), password) else {
-            return self.check(user, password, hash, origin).await;
+            return self.check(user, password, hash, None, origin).await;
         };
         if account.is_some() && self.password_cache.contains(&key) {
             return Ok(true);
         }
-        let right = self.password_cache.check_once(key, || self.check(user, password, hash, origin)).await?;
-        if right {
-            self.password_cache.insert(key);
-        }
-        Ok(right)
+        self.password_cache.check_once(key, || self.check(user, password, hash, Some(key), origin)).await
     }
 
     /// Verifies a password on the hashing threads. Failures are counted locally and only the lockout is replicated,
@@ -271,6 +290,7 @@ impl Access {
         user: &str,
         password: &str,
         hash: Option<Name>,
+        cache_key: Option<password_cache::CacheKey>,
         origin: &Origin<'_>,
     ) -> Result<bool, AuthError> {
         let settings = &origin.state.settings;
@@ -285,8 +305,23 @@ impl Access {
             None => Ok(()),
         };
         let failures = self.failures.clone();
-        let wrong = move || failures.count(&pair.0, &pair.1, Duration::from_millis(lockout_ms), unlocked);
-        match self.hasher.verify(password, hash, before, wrong).await? {
+        let cache = Arc::clone(&self.password_cache);
+        // The job itself fills the cache, so that its work is not wasted if the client has given up meanwhile.
+        let after = move |is_right: bool| {
+            if !is_right {
+                return Some(failures.count(&pair.0, &pair.1, Duration::from_millis(lockout_ms), unlocked));
+            }
+            if let Some(key) = cache_key {
+                cache.insert(key);
+            }
+            None
+        };
+
+        let hasher = match origin.queue {
+            PasswordQueue::General => &self.hasher,
+            PasswordQueue::Agents => &self.agent_hasher,
+        };
+        match hasher.verify(password, hash, before, after).await? {
             None => Ok(true),
             Some(failures) => {
                 if failures == max_failures && is_name(user) {
@@ -323,6 +358,7 @@ impl Access {
 struct Origin<'a> {
     address: &'a str,
     state: &'a State,
+    queue: PasswordQueue,
 }
 
 /// Returns a counter that increases each time the user is unlocked. When it changes, every node resets its local

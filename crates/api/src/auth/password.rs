@@ -20,8 +20,8 @@ pub const MIN_PASSWORD_BYTES: usize = 8;
 pub const MAX_PASSWORD_BYTES: usize = 1024;
 /// Number of hashing threads. Each hash uses one core and 19 MiB.
 const HASH_THREADS: usize = 2;
-/// Maximum number of queued hashes; further requests fail as busy. This is a quarter of the connection limit per
-/// address. At 25 ms per hash on two threads, the last one waits 3 s, well within the request deadline.
+/// Maximum number of queued hashes; further requests fail as busy. At 25 ms per hash on two threads, the last one
+/// waits 3 s, well within the request deadline.
 const MAX_QUEUED: usize = 256;
 /// Maximum time to wait for a hash on an overloaded machine. This equals the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -136,15 +136,15 @@ impl Hasher {
     /// Verifies a password. For an unknown user `hash` is `None`, and a dummy hash is checked so that the check takes
     /// equally long.
     ///
-    /// `before` runs when the job is dequeued, and may reject the job. `wrong` runs after a mismatch, before the next
+    /// `before` runs when the job is dequeued, and may reject the job. `after` gets the result before the next
     /// job starts. Together they let a lockout stop a burst of guesses that is already queued.
     pub(super) async fn verify<T: Send + 'static>(
         &self,
         password: &str,
         hash: Option<Name>,
         before: impl FnOnce() -> Result<(), AuthError> + Send + 'static,
-        wrong: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<Option<T>, AuthError> {
+        after: impl FnOnce(bool) -> T + Send + 'static,
+    ) -> Result<T, AuthError> {
         let password = password.to_owned();
         let dummy_hash = self.dummy_hash.clone();
         self.run(move || {
@@ -153,7 +153,7 @@ impl Hasher {
             let fallback = || self::hash("nobody has this password").unwrap_or_default().into();
             let hash = hash.unwrap_or_else(|| dummy_hash.get_or_init(fallback).clone());
             let right = verify(&password, &hash) && known;
-            Ok(if right { None } else { Some(wrong()) })
+            Ok(after(right))
         })
         .await?
     }

@@ -15,8 +15,8 @@ use tokio::sync::OnceCell;
 
 use super::AuthError;
 
-/// Maximum number of entries in each of the two generations.
-const MAX_GENERATION_SIZE: usize = 8_192;
+/// Maximum number of entries in each of the two generations. One generation has room for every user.
+const MAX_GENERATION_SIZE: usize = 16_384;
 
 /// An HMAC of the user name, the stored password hash and the submitted password.
 pub(super) type CacheKey = [u8; 32];

@@ -69,6 +69,7 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
         items.extend(disk::items(member).chain(certificates(member, cluster.time)));
     }
     items.extend(cluster.members.iter().filter_map(lookups));
+    items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
     items.extend(backup(cluster));
     items.extend(
         next_upgrade_step(cluster)
@@ -166,6 +167,11 @@ fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
         }
     }
     found
+}
+
+fn overload(member: &Member) -> AttentionItem {
+    let text = format!("node {} is overloaded, and is telling some clients to come back later", member.name);
+    warning("node_overloaded", text).next("check the node's log, and see \"Overload\" in docs/sizing.md", "")
 }
 
 /// Returns a warning if a member's lookups of its peers fail or are slow.

@@ -4,8 +4,9 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 
+use super::fleet::Fleet;
 use crate::bench::{self, Outcome, Plan, Work};
 use crate::warnings;
 use crate::{Context, Failure};
@@ -18,13 +19,16 @@ Examples:
 This command records real usage for made-up slaves. Never run it against a production cluster.";
 
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, subcommand_negates_reqs = true)]
 pub(crate) struct Bench {
+    #[command(subcommand)]
+    scenario: Option<Scenario>,
     /// Kind of request to send
-    work: Work,
+    #[arg(required = true)]
+    work: Option<Work>,
     /// Node to benchmark
-    #[arg(long, value_name = "URL")]
-    url: String,
+    #[arg(long, value_name = "URL", required = true)]
+    url: Option<String>,
     /// Number of connections, each with one request at a time
     #[arg(long, value_name = "N", default_value_t = 64)]
     connections: usize,
@@ -54,13 +58,25 @@ pub(crate) struct Bench {
     trace: Option<PathBuf>,
 }
 
+#[derive(Debug, Subcommand)]
+enum Scenario {
+    /// Simulate the jobs and agents of a site, each with its own connections
+    Fleet(Fleet),
+}
+
 impl Bench {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (work, url) = match (self.scenario, self.work, self.url) {
+            (Some(Scenario::Fleet(fleet)), None, None) => return fleet.run(context).await,
+            (None, Some(work), Some(url)) => (work, url),
+            _ => return Err(Failure::usage("specify either `fleet`, or a kind of request and --url")),
+        };
+
         let plan = Plan {
-            url: self.url,
+            url,
             ca_pem: context.client.ca_pem()?,
             token: context.client.bearer()?,
-            work: self.work,
+            work,
             connections: self.connections,
             multiplex: self.multiplex.get(),
             warm_up: self.warm_up,

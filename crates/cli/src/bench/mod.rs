@@ -6,6 +6,7 @@
 //! connection. Every response is awaited and nothing is retried, so the number of acknowledged writes is exact.
 
 pub(crate) mod command;
+mod fleet;
 mod message;
 mod native;
 mod wire;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_client::types::Refusal;
-use quartermaster_client::{SeatError, SeatRequest};
+use quartermaster_client::{ClientError, SeatError, SeatRequest};
 use serde_json::json;
 
 use super::SESSION;
@@ -58,13 +58,17 @@ pub(crate) struct Take {
 impl Take {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         self.token_out.as_deref().filter(|_| !context.client.is_dry_run()).map(check_writable).transpose()?;
-        let client = context.client.connect()?;
+        let mut client = context.client.connect()?;
         let mut signals = Signals::new(&TERMINATING)?;
         let mut signal = None;
         if self.options.wait.is_some() {
+            client = client.with_random_start();
             // Fail immediately on a wrong address. The checkout would keep waiting for the cluster instead.
             tokio::select! {
-                known = client.whoami() => drop(known?),
+                known = client.whoami() => match known {
+                    Ok(_) | Err(ClientError::NotServed { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                },
                 signal = signals.next() => return Err(ended_by(signal)),
             }
         }
@@ -105,6 +109,7 @@ pub(super) fn failure(error: SeatError) -> Failure {
         Some(Refusal::NoWorkersLeft { .. }) => {
             "request fewer workers, omit --refuse, or use --wait 10m to wait in the queue"
         }
+        Some(Refusal::TooMany { .. }) => "use --wait, or a longer one, to wait until other jobs have finished",
         _ => return error.into(),
     };
     Failure::from(error).hint(hint)

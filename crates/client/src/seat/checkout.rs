@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use quartermaster_types::duration::millis;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::{SeatError, SeatRequest, is_unserved};
+use super::{PLACE_EXPIRED, SeatError, SeatRequest, is_unserved};
+use crate::send::jittered;
 use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Request};
 
 /// Maximum time that a node lets one request wait for a seat.
 const MAX_LONG_POLL: Duration = Duration::from_secs(20);
-/// The pause after a request that no node served, and between two checks of a limit.
+/// Up to this position, a client waits on an open connection, and so gets its seat without delay.
+const MAX_CONNECTED_POSITION: u64 = 250;
+/// The pause after a request that no node served, and the minimum pause between two checks of a limit.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum pause between two checkouts that exceed a limit. The journal keeps every refusal forever.
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
@@ -36,6 +39,10 @@ struct Checkout<'a, P> {
     key: Option<String>,
     /// The seat or queue entry, once it is known.
     seat: Option<Seat>,
+    /// The number of positions by which the queue entry advanced between the last two responses.
+    advance: u64,
+    /// The time at which the last successful request was sent.
+    renewed: Instant,
 }
 
 pub(super) async fn run(
@@ -46,7 +53,17 @@ pub(super) async fn run(
     progress: impl Fn(&str),
 ) -> Result<Granted, SeatError> {
     let deadline = Instant::now() + request.wait.unwrap_or_default().min(FOREVER);
-    let mut checkout = Checkout { client, request, with_token, progress, deadline, key: None, seat: None };
+    let mut checkout = Checkout {
+        client,
+        request,
+        with_token,
+        progress,
+        deadline,
+        key: None,
+        seat: None,
+        advance: 0,
+        renewed: Instant::now(),
+    };
     let result = tokio::select! {
         result = checkout.get_seat() => result,
         () = cancel => Err(SeatError::Cancelled),
@@ -59,19 +76,36 @@ pub(super) async fn run(
 
 /// Returns true if a checkout exceeded a limit that has no queue.
 pub(super) fn is_limit(error: &ClientError) -> bool {
-    use Refusal::{ConcurrentUsers, SeatsPerAddress, SeatsPerUser};
-    matches!(error.refusal(), Some(SeatsPerUser { .. } | SeatsPerAddress { .. } | ConcurrentUsers { .. }))
+    use Refusal::{AccountLimit, ConcurrentUsers, SeatsPerAddress, SeatsPerUser, TooMany};
+    matches!(
+        error.refusal(),
+        Some(
+            SeatsPerUser { .. }
+                | SeatsPerAddress { .. }
+                | ConcurrentUsers { .. }
+                | TooMany { .. }
+                | AccountLimit { .. }
+        )
+    )
+}
+
+fn heartbeat_interval(entry: &Seat) -> Duration {
+    entry.next_beat_in_ms.map_or(MAX_LONG_POLL, Duration::from_millis).min(MAX_LONG_POLL)
 }
 
 impl<P: Fn(&str)> Checkout<'_, P> {
     async fn get_seat(&mut self) -> Result<Granted, SeatError> {
         let mut backoff = PAUSE;
-        let mut last_response = Instant::now();
         loop {
+            let is_near = self.is_near_front();
+            if !is_near {
+                self.wait_until_heartbeat().await;
+            }
+
             let requested = Instant::now();
             let result = match self.seat.clone() {
                 None => self.request_seat().await,
-                Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat).await,
+                Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat, is_near).await,
                 Some(seat) => self.renew(&seat).await.map(Some),
             };
             let error = match result {
@@ -87,7 +121,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                             let why = why.unwrap_or_default();
                             (self.progress)(&format!("waiting in the queue at position {position}{why}"));
                         });
-                        last_response = requested;
+                        self.renewed = requested;
                         continue;
                     }
                 },
@@ -96,7 +130,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             // A queue entry that ended before it could expire was removed by an operator, so do not queue again.
             let kept_ms = self.seat.as_ref().and_then(|seat| seat.next_beat_in_ms).unwrap_or_default() * 2;
             let has_ended = matches!(error.refusal(), Some(Refusal::SeatEnded { .. }));
-            let has_lapsed = has_ended && millis(last_response.elapsed()) > kept_ms;
+            let has_lapsed = has_ended && millis(self.renewed.elapsed()) > kept_ms;
             let may_retry = is_unserved(&error) || is_limit(&error) || has_lapsed;
             if !may_retry
                 || Instant::now() >= self.deadline
@@ -105,16 +139,32 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                 return Err(error.into());
             }
             if has_lapsed {
+                (self.progress)(PLACE_EXPIRED);
                 (self.key, self.seat) = (None, None);
             }
         }
     }
 
+    /// Returns false if the client is so far back in the queue that it is unlikely to get a seat before its next heartbeat.
+    fn is_near_front(&self) -> bool {
+        let position = self.seat.as_ref().and_then(|seat| seat.position).unwrap_or_default();
+        position <= MAX_CONNECTED_POSITION + 2 * self.advance || self.client.inner.keeps_connections
+    }
+
+    /// Waits without a connection. The jitter spreads the jobs of an array, which all started together.
+    async fn wait_until_heartbeat(&self) {
+        let interval = self.seat.as_ref().map_or(MAX_LONG_POLL, heartbeat_interval);
+        sleep_until(self.deadline.min(self.renewed + interval * 3 / 4 + jittered(interval / 4))).await;
+    }
+
     /// Waits until a retry may succeed.
     async fn pause(&self, error: &ClientError, backoff: &mut Duration) {
         if is_unserved(error) {
-            (self.progress)(&format!("waiting for the cluster: {error}"));
-            sleep(PAUSE).await;
+            // A node that asks for a delay also says why.
+            let explained = error.tried().last().filter(|_| error.retry_after().is_some());
+            let cause = explained.map_or_else(|| error.to_string(), |attempt| attempt.why.clone());
+            (self.progress)(&format!("waiting for the cluster: {cause}"));
+            sleep(error.retry_after().unwrap_or(PAUSE).clamp(PAUSE, MAX_LONG_POLL)).await;
         } else if is_limit(error) {
             (self.progress)(&format!("waiting: {error}"));
             *backoff = (*backoff * 2).min(MAX_BACKOFF);
@@ -151,14 +201,22 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         Ok((has_full_lease || self.client.dry_run).then_some(response))
     }
 
-    /// Renews the queue entry and long-polls for its seat. It uses heartbeats, because the journal keeps checkouts forever.
-    async fn wait_in_queue(&mut self, entry: &Seat) -> Result<Option<SeatAnswer>, ClientError> {
+    /// Renews the queue entry, and long-polls for its seat if it `is_near` the front. It uses heartbeats, because the
+    /// journal keeps checkouts forever.
+    async fn wait_in_queue(&mut self, entry: &Seat, is_near: bool) -> Result<Option<SeatAnswer>, ClientError> {
+        let interval = heartbeat_interval(entry);
         let mut body = BeatRequest::default();
-        let interval = entry.next_beat_in_ms.map_or(MAX_LONG_POLL, Duration::from_millis).min(MAX_LONG_POLL);
-        body.wait_ms = millis(interval.min(self.deadline.duration_since(Instant::now())));
+        if is_near {
+            body.wait_ms = millis(interval.min(self.deadline.duration_since(Instant::now())));
+        }
+
         let beat = Request::beat_session(entry.seat, &body);
-        if let Ok(reply) = timeout_at(self.deadline, self.client.with_timeout(interval).send(beat)).await {
-            self.seat = Some(reply?.read()?);
+        // A client without a connection has not heard of a seat that was granted meanwhile, so it asks one last time.
+        let deadline = if is_near { self.deadline } else { self.deadline + PAUSE };
+        if let Ok(reply) = timeout_at(deadline, self.client.with_timeout(interval).send(beat)).await {
+            let renewed: Seat = reply?.read()?;
+            self.advance = entry.position.unwrap_or_default().saturating_sub(renewed.position.unwrap_or_default());
+            self.seat = Some(renewed);
         }
         Ok(None)
     }
@@ -176,17 +234,19 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         let (product, filter, value, limit) = match error.refusal() {
             Some(Refusal::SeatsPerUser { r#type, user, limit, .. }) => (r#type, "user", user, limit),
             Some(Refusal::SeatsPerAddress { r#type, address, limit, .. }) => (r#type, "address", address, limit),
-            _ => return sleep(backoff).await,
+            _ => return sleep(jittered(backoff)).await,
         };
         let list = Request::get(["sessions"]).query("type", product).query(filter, value).query("limit", limit);
         let mut pause = backoff;
+        let started = Instant::now();
         loop {
             let page = self.client.send(list.clone()).await.and_then(|reply| reply.read::<Page<Seat>>());
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
                 return sleep(pause).await;
             }
             pause = Duration::ZERO;
-            sleep(PAUSE).await;
+            // Thousands of jobs may be waiting for the same limit, so the checks slow down.
+            sleep(jittered(started.elapsed().min(2 * MAX_LONG_POLL)).max(PAUSE)).await;
         }
     }
 

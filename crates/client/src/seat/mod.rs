@@ -12,6 +12,9 @@ use tokio::task::JoinHandle;
 use super::{Client, ClientError, Program, ProofError, Verified, types};
 use lease::Lease;
 
+/// The progress message of a client that has to join the queue again.
+pub const PLACE_EXPIRED: &str = "warning: the place in the queue has expired; joining the queue again";
+
 /// A request for a seat: its type, its workers, and how long to wait for it.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
@@ -22,7 +25,7 @@ pub struct SeatRequest {
     pub workers: Option<u64>,
     /// True to reject a seat that has fewer workers than requested.
     pub all_workers: bool,
-    /// Maximum time to wait in the queue, for a per-user or per-address limit, or for an unavailable cluster.
+    /// Maximum time to wait in the queue, for room within a limit, or for an unavailable or overloaded cluster.
     pub wait: Option<Duration>,
     /// A name for this client, such as a host or a job.
     pub client: String,

@@ -462,7 +462,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
             *seats = Seats { last, types, rules, reservations, tallies, ..Seats::default() };
         }
         Chunk::SeatSessions(sessions) => sessions.into_iter().for_each(|session| seats.load_session(session)),
-        Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats.load_queue_entry(entry)),
+        Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats.insert_queue_entry(entry)),
         Chunk::SeatDays(days) => {
             seats.days.extend(days.into_iter().map(|(day, seat_type, seat_day)| ((day, seat_type), seat_day)));
         }

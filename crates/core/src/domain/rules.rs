@@ -154,5 +154,7 @@ predicates! {
     RULES_9 {
         /// Peers must send a summary of their log and journal.
         requires_history_summaries,
+        /// One account can have enough seats and queue entries for a large job array.
+        allows_job_arrays,
     }
 }

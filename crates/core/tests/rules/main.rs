@@ -12,6 +12,7 @@ mod event_names;
 mod fair_use;
 mod golden;
 mod issues;
+mod job_arrays;
 mod oidc;
 mod projection;
 mod properties;

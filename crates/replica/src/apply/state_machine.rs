@@ -24,6 +24,7 @@ use super::state::AppliedState;
 use crate::metrics;
 use crate::node::shared::Shared;
 use crate::read::published_state::StateUpdate;
+use crate::read::queue_watch::Departures;
 use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
 
@@ -57,6 +58,7 @@ struct Unpublished {
     log_bytes: u64,
     /// True if the settings, and therefore possibly the time zone, have changed.
     settings_changed: bool,
+    departures: Departures,
 }
 
 impl Unpublished {
@@ -83,6 +85,7 @@ impl Unpublished {
             self.mark_seq = Some(seq);
         }
         self.settings_changed |= matches!(event, Event::SettingsChanged { .. });
+        self.departures.add(event);
     }
 }
 
@@ -112,6 +115,7 @@ impl Machine {
         self.position = position;
         self.shared.clock.observe(&published.state);
         self.shared.published.begin_update().publish(published);
+        self.shared.queue_watch.wake(&Departures::ANY);
     }
 
     fn entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
@@ -186,7 +190,7 @@ impl Machine {
     }
 
     fn publish(&self, unpublished: Unpublished, update: StateUpdate<'_>) {
-        let Unpublished { rows, own_records, marked_state, log_bytes, settings_changed, .. } = unpublished;
+        let Unpublished { rows, own_records, marked_state, log_bytes, settings_changed, departures, .. } = unpublished;
         let published = Arc::new(self.applied_state.publish(&self.position));
         self.shared.clock.observe(&published.state);
         self.shared.outages.committed();
@@ -195,6 +199,7 @@ impl Machine {
         self.shared.journal.append(rows, self.position.clone());
         update.publish(Arc::clone(&published));
         self.shared.waiters.answer(own_records, &published);
+        self.shared.queue_watch.wake(&departures);
         if settings_changed {
             // Propose an empty batch, so that its stamp records the end of the current day in the new time zone.
             self.shared.proposals.tick();

@@ -20,12 +20,14 @@ use crate::apply::journal::Unreadable;
 use crate::apply::state::{self, AppliedState};
 use crate::read::as_of::{Archive, AsOf, Scope};
 use crate::read::published_state::FrozenState;
+use crate::read::queue_watch::{Departures, QueueWatch};
 use crate::{MemberStatus, Page, PageBack, Reply, Status, View};
 
 /// A replica that keeps one ledger in memory.
 pub struct InMemory {
     inner: Mutex<Inner>,
     pub(crate) as_of: AsOf,
+    pub(crate) queue_watch: QueueWatch,
 }
 
 struct Inner {
@@ -55,6 +57,7 @@ impl InMemory {
                 dropped: 0,
             }),
             as_of: AsOf::default(),
+            queue_watch: QueueWatch::default(),
         }
     }
 
@@ -95,6 +98,7 @@ impl InMemory {
             usage.read_counters(&one.record, state);
             applied.push(one);
         });
+        self.queue_watch.wake(&Departures::ANY);
         inner.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
         let last = applied.iter().rfind(|applied| applied.record.intent == id);
         let last = last.expect("each intent has a record").record.clone();

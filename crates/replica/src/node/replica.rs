@@ -11,6 +11,7 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::origin::Origin;
 use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::state::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -70,6 +71,27 @@ impl Replica {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.view()),
             Replica::Cluster(cluster) => cluster.view(consistency, deadline).await,
+        }
+    }
+
+    /// Waits until this node's state no longer has this queue entry, because it got a seat or has ended.
+    pub async fn wait_while_queued(&self, id: u64) {
+        let is_queued = |state: &State| state.seats.queue_entries.contains_key(&id);
+        match self {
+            Replica::InMemory(in_memory) => in_memory.queue_watch.wait(id, || is_queued(&in_memory.view().state)).await,
+            Replica::Cluster(cluster) => {
+                let Ok(shared) = cluster.readable() else { return };
+                shared.queue_watch.wait(id, || is_queued(&shared.published.newest().state)).await;
+            }
+        }
+    }
+
+    /// Marks this node as overloaded in the status, and logs the `effect` on clients at most once a minute.
+    pub fn record_overload(&self, effect: std::fmt::Arguments<'_>) {
+        if let Replica::Cluster(cluster) = self
+            && let Ok(shared) = cluster.readable()
+        {
+            shared.overload.record(effect);
         }
     }
 

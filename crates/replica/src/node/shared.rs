@@ -12,6 +12,7 @@ use super::counters::Counters;
 use super::health::commits::Commits;
 use super::obstacles::PeerObstacles;
 use super::obstacles::busy::Busy;
+use super::obstacles::overload::Overload;
 use super::start::RulesObserver;
 use super::stats;
 use crate::Unavailable;
@@ -33,6 +34,7 @@ use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable::Reads;
 use crate::read::published_state::PublishedState;
+use crate::read::queue_watch::QueueWatch;
 use crate::types::{Member, Phase, TypeConfig};
 use crate::write::batcher::Proposals;
 use crate::write::pending::PendingProposals;
@@ -121,6 +123,8 @@ pub(crate) struct Shared {
     pub as_of: AsOf,
     /// The state that readers see.
     pub published: PublishedState,
+    pub queue_watch: QueueWatch,
+    pub overload: Overload,
     /// Cluster time.
     pub clock: Clock,
     /// The callers that are waiting for a write to be applied.

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::counters::Counters;
 use super::health::commits::{self, Commits};
 use super::health::handover;
+use super::obstacles::overload::Overload;
 use super::obstacles::{self, PeerObstacles, busy};
 use super::open::{Opened, open_in_background};
 use super::peer_requests::PeerRequests;
@@ -41,6 +42,7 @@ use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable;
 use crate::read::published_state::{PublishedState, Readers};
+use crate::read::queue_watch::QueueWatch;
 use crate::store::{StateDb, StoreError};
 use crate::types::{Member, Phase};
 use crate::write::batcher;
@@ -171,6 +173,8 @@ pub(crate) async fn start(
         journal: Arc::new(Journal::new(db, position.clone())),
         as_of: AsOf::default(),
         published,
+        queue_watch: QueueWatch::default(),
+        overload: Overload::default(),
         clock: Clock::beginning(&applied_state.ledger.state, restores),
         waiters: PendingProposals::new(options.node, fresh_run()),
         proposals,

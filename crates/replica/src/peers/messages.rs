@@ -23,8 +23,9 @@ pub const WIRE_FORMAT: u8 = 1;
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
 /// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership, except on a connection for joining
-/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`] and [`SnapshotPart::BeginDelta`]. The greeting ends with a
-///   [`Summary`] from each side, and the receiver of a snapshot begins with [`SnapshotAnswer::Base`]
+/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::IsOverloaded`] and [`SnapshotPart::BeginDelta`].
+///   The greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
+///   [`SnapshotAnswer::Base`]
 pub const NEWEST_MESSAGES: u8 = 5;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
 /// rejection.
@@ -170,6 +171,8 @@ pub enum PeerCall {
     Compare(Box<Summary>),
     /// Asks whether the receiver's history passes through this position. Response: [`PeerReply::Includes`].
     Includes(Box<Applied>),
+    /// Asks whether the receiver has recently turned clients away. Response: [`PeerReply::IsOverloaded`].
+    IsOverloaded,
 }
 
 /// A membership change requested by an operator. New variants must be added at the end.
@@ -202,6 +205,7 @@ impl fmt::Debug for PeerCall {
             PeerCall::Status => f.write_str("Status"),
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
+            PeerCall::IsOverloaded => f.write_str("IsOverloaded"),
             PeerCall::Obstacles => f.write_str("Obstacles"),
             PeerCall::Compare(summary) => write!(f, "Compare(record {})", summary.applied.seq),
             PeerCall::Includes(applied) => write!(f, "Includes(record {})", applied.seq),
@@ -253,6 +257,8 @@ pub enum PeerReply {
     Compared(Box<Summary>),
     /// True if the peer's history is known to pass through the position.
     Includes(bool),
+    /// True if the peer has recently turned clients away.
+    IsOverloaded(bool),
 }
 
 /// The build that a node runs, its certificate expiry and its disk usage.
@@ -348,8 +354,13 @@ pub enum RequestBody {
 impl RequestBody {
     /// Returns true if the request is allowed between nodes whose histories conflict.
     pub(super) const fn is_diagnostic(&self) -> bool {
-        use PeerCall::{Acknowledged, Build, Compare, Health, Includes, Obstacles, Status};
-        matches!(self, RequestBody::Call(Acknowledged | Build | Compare(_) | Health | Includes(_) | Obstacles | Status))
+        use PeerCall::{Acknowledged, Build, Compare, Health, Includes, IsOverloaded, Obstacles, Status};
+        matches!(
+            self,
+            RequestBody::Call(
+                Acknowledged | Build | Compare(_) | Health | Includes(_) | IsOverloaded | Obstacles | Status
+            )
+        )
     }
 }
 

@@ -5,4 +5,5 @@ mod audit_records;
 pub(crate) mod leadership;
 pub(crate) mod linearizable;
 pub(crate) mod published_state;
+pub(crate) mod queue_watch;
 pub(crate) mod view;

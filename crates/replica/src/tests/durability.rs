@@ -160,6 +160,8 @@ async fn a_node_whose_own_snapshot_is_older_than_its_log_passes_on_a_new_one() {
     reports(&one, 1..=10).await;
     let two = fixture.join(&one).await;
     checkpoint(&two).await;
+    // Node 2 takes a snapshot only if it has an entry to purge, and the leader may have purged all before it joined.
+    reports(&two, 10..=10).await;
     wait_until("node 2 has a snapshot", || two.replica.stats().expect("statistics").snapshot.is_some()).await;
     two.replica.stop().await;
     reports_and_purge(&one, 11).await;

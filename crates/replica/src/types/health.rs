@@ -83,6 +83,9 @@ pub struct Obstacles {
     pub room: Room,
     /// True if the node has no `backup_folder`, and therefore never makes scheduled backups.
     pub lacks_backup_folder: bool,
+    /// True if the node has turned clients away within the last minute. Peers ask for this in a separate message.
+    #[serde(skip)]
+    pub is_overloaded: bool,
 }
 
 /// A peer's host name whose lookup is failing or slow.

@@ -26,9 +26,15 @@ pub enum Unavailable {
     /// The deadline passed after the command was proposed.
     #[error("timed out waiting for the write to be committed; it may or may not have been applied")]
     Unknown,
-    /// This node is overloaded; nothing was proposed.
+    /// Writes are not completing quickly enough; nothing was proposed.
     #[error("this node is busy: too many requests are waiting here or at the leader")]
     Busy,
+    /// The node's remaining capacity is reserved for more important requests; nothing was proposed.
+    #[error("this node is overloaded: too many clients are connected to it")]
+    Overloaded {
+        /// The number of seconds after which the client should try again.
+        retry_after_s: u64,
+    },
     /// The request is larger than a log entry may be; nothing was proposed.
     #[error("the request is too large: {bytes} bytes, but the limit is {most}")]
     TooLarge {

@@ -114,10 +114,10 @@ pub struct Settings {
     /// own [default: 64GB]
     #[arg(long, env = "QUARTERMASTER_INITIAL_RETENTION_BYTES", value_name = "BYTES")]
     pub initial_retention_bytes: Option<u64>,
-    /// Maximum number of API connections [default: 4096]
+    /// Maximum number of API connections [default: 16384, or as many as the limit on open files allows]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
-    /// Maximum number of API connections from one address [default: 1024]
+    /// Maximum number of API connections from one address [default: a quarter of all, but at least 1024]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS_PER_ADDRESS", value_name = "N")]
     pub connections_per_address: Option<usize>,
     /// Address or network (such as 10.0.0.0/8) of a proxy whose X-Forwarded-For header is trusted; may be given
@@ -191,8 +191,8 @@ pub struct NodeConfig {
     pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections.
     pub connections: usize,
-    /// Maximum number of API connections from one address.
-    pub connections_per_address: usize,
+    /// Maximum number of API connections from one address, unless it follows from the total.
+    pub connections_per_address: Option<usize>,
     /// Proxies whose `X-Forwarded-For` header names the client.
     pub trusted_proxy: Vec<Network>,
     /// Number of request threads. With 0, the replica's thread is used; with `None`, the core count decides.
@@ -310,8 +310,8 @@ impl Settings {
             backup_folder: self.backup_folder,
             drop_when_full: self.drop_when_full.unwrap_or(true),
             initial_retention_bytes: self.initial_retention_bytes,
-            connections: self.connections.unwrap_or(4_096),
-            connections_per_address: self.connections_per_address.unwrap_or(1_024),
+            connections: self.connections.unwrap_or(16_384),
+            connections_per_address: self.connections_per_address,
             trusted_proxy: self.trusted_proxy.unwrap_or_default(),
             request_threads: self.request_threads,
             request_timeout: ms(self.request_timeout_ms, 5_000),
@@ -382,7 +382,7 @@ impl NodeConfig {
         }
         folders::check(self)?;
         oidc::check(&self.oidc).map_err(invalid)?;
-        if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
+        if self.connections == 0 || self.connections_per_address == Some(0) || self.request_timeout.is_zero() {
             return Err(invalid("connections, connections_per_address and request_timeout_ms must be at least 1"));
         }
         Ok(())

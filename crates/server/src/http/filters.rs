@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use futures_util::{FutureExt as _, Stream, TryStreamExt as _, future};
@@ -15,6 +16,7 @@ use quartermaster_api::api::DialectId;
 use quartermaster_api::api::error::{ApiError, BadRequest};
 use quartermaster_api::api::request::{Body, Head, Raw, Request};
 use quartermaster_api::api::response::{Content, Response};
+use quartermaster_api::api::shedding::Load;
 use quartermaster_console as console;
 use tokio::time::Instant;
 use warp::filters::BoxedFilter;
@@ -36,6 +38,9 @@ pub(super) struct Arrival {
     pub(super) peer: IpAddr,
     /// True if the request has a body. warp's body stream does not expose this.
     pub(super) has_body: bool,
+    pub(super) body_timeout: Duration,
+    pub(super) load: Load,
+    pub(super) is_backlogged: bool,
 }
 
 /// Returns the filter that handles all requests of a listener.
@@ -117,13 +122,15 @@ fn parse<B: Buf>(
     let now = Instant::now();
     let limits = &arrival.state.limits;
     let peer = client_address(&raw.headers, arrival.peer, &arrival.state.trusted_proxies);
-    let (head, malformed) = Head::of(raw, peer, now + limits.request);
+    let (mut head, malformed) = Head::of(raw, peer, now + limits.request);
+    head.load = arrival.load;
+    head.is_backlogged = arrival.is_backlogged;
     if let Some(malformed) = malformed {
         return Err(refusal(&head, malformed));
     }
     let body =
         body.map_ok(|mut chunk| -> Bytes { chunk.copy_to_bytes(chunk.remaining()) }).map_err(std::io::Error::other);
-    let deadline = now + limits.body.min(limits.request.mul_f32(MAX_BODY_SHARE));
+    let deadline = now + arrival.body_timeout.min(limits.request.mul_f32(MAX_BODY_SHARE));
     Ok(Request { head: Arc::new(head), body: if arrival.has_body { Body::new(body, deadline) } else { Body::empty() } })
 }
 

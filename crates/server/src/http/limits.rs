@@ -3,8 +3,14 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+
+use quartermaster_api::api::shedding::Load;
+
+/// Replaces the longer timeouts when connections are scarce. It allows for one lost packet.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Limits for connections and requests.
 #[derive(Debug, Clone)]
@@ -49,6 +55,26 @@ impl Default for Limits {
     }
 }
 
+impl Limits {
+    /// Returns the limits of a connection that was accepted under this load. Connections that do nothing can then not
+    /// hold the capacity that new arrivals need.
+    pub(super) fn under(&self, load: Load) -> Limits {
+        let mut limits = self.clone();
+        if load >= Load::Crowded {
+            limits.head = self.head.min(SHORT_TIMEOUT);
+        }
+        if load >= Load::Reserve {
+            limits.handshake = self.handshake.min(SHORT_TIMEOUT);
+            limits.age = self.age.min(SHORT_TIMEOUT);
+        }
+        if load >= Load::LastReserve {
+            limits.body = self.body.min(SHORT_TIMEOUT);
+            limits.stall = self.stall.min(SHORT_TIMEOUT);
+        }
+        limits
+    }
+}
+
 /// The limit that caused a new connection to be rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitReached {
@@ -72,19 +98,20 @@ impl LimitReached {
 /// Counts connections and enforces their limits.
 #[derive(Clone, Default)]
 pub struct ConnectionLimiter {
-    connections: Arc<Mutex<Connections>>,
-}
-
-#[derive(Default)]
-struct Connections {
-    total: usize,
-    by_address: HashMap<IpAddr, usize>,
+    // The counters change only under the lock. They are atomic so that each request can read them without it.
+    total: Arc<AtomicUsize>,
+    by_address: Arc<Mutex<HashMap<IpAddr, Arc<AtomicUsize>>>>,
 }
 
 /// A guard that occupies one connection slot until it is dropped.
 pub struct ConnectionSlot {
     limiter: ConnectionLimiter,
     address: IpAddr,
+    from_address: Arc<AtomicUsize>,
+    /// The load when the connection was accepted.
+    pub(super) first_load: Load,
+    /// The limits of this connection.
+    pub(super) limits: Limits,
 }
 
 impl ConnectionLimiter {
@@ -93,35 +120,56 @@ impl ConnectionLimiter {
     /// # Errors
     /// Fails if a limit is reached.
     pub fn acquire(&self, address: IpAddr, limits: &Limits) -> Result<ConnectionSlot, LimitReached> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
-        if connections.total >= limits.connections {
+        let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.count() >= limits.connections {
             return Err(LimitReached::Total);
         }
-        let from_address = connections.by_address.entry(address).or_default();
-        if *from_address >= limits.connections_per_address {
+        let from_address = Arc::clone(by_address.entry(address).or_default());
+        if from_address.load(Ordering::Relaxed) >= limits.connections_per_address {
             return Err(LimitReached::Address);
         }
-        *from_address += 1;
-        connections.total += 1;
-        Ok(ConnectionSlot { limiter: self.clone(), address })
+
+        from_address.fetch_add(1, Ordering::Relaxed);
+        self.total.fetch_add(1, Ordering::Relaxed);
+        let first_load = self.load(&from_address, limits);
+        Ok(ConnectionSlot {
+            limiter: self.clone(),
+            address,
+            from_address,
+            first_load,
+            limits: limits.under(first_load),
+        })
     }
 
     /// Returns the current number of connections.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).total
+        self.total.load(Ordering::Relaxed)
+    }
+
+    /// Returns the load for a connection that is already counted.
+    fn load(&self, from_address: &AtomicUsize, limits: &Limits) -> Load {
+        let of_node = Load::of(self.count() - 1, limits.connections);
+        of_node.max(Load::of(from_address.load(Ordering::Relaxed) - 1, limits.connections_per_address))
+    }
+}
+
+impl ConnectionSlot {
+    /// Returns the load for the connection's next request. A connection is part of the reserve from its start or never.
+    pub(super) fn load(&self) -> Load {
+        if self.first_load >= Load::Reserve {
+            return self.first_load;
+        }
+        self.limiter.load(&self.from_address, &self.limits).min(Load::Crowded)
     }
 }
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut connections = self.limiter.connections.lock().unwrap_or_else(PoisonError::into_inner);
-        connections.total -= 1;
-        if let Some(from_address) = connections.by_address.get_mut(&self.address) {
-            *from_address -= 1;
-            if *from_address == 0 {
-                connections.by_address.remove(&self.address);
-            }
+        let mut by_address = self.limiter.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        self.limiter.total.fetch_sub(1, Ordering::Relaxed);
+        if self.from_address.fetch_sub(1, Ordering::Relaxed) == 1 {
+            by_address.remove(&self.address);
         }
     }
 }
@@ -142,6 +190,6 @@ mod tests {
         assert_eq!(limiter.acquire(two, &limits).err(), Some(LimitReached::Total));
         drop((first, second, third));
         assert_eq!(limiter.count(), 0);
-        assert!(limiter.connections.lock().expect("nobody panicked").by_address.is_empty());
+        assert!(limiter.by_address.lock().expect("nobody panicked").is_empty());
     }
 }

@@ -16,9 +16,10 @@ use hyper::service::service_fn;
 use hyper::{Method, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use quartermaster_api::api::shedding::Load;
 use quartermaster_replica::metrics;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -26,9 +27,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use tower_service::Service as _;
 
+use super::backlog::Backlog;
 use super::connection::{Idle, StallLimited};
 use super::filters::{Arrival, no_path, routes};
-use super::limits::{ConnectionLimiter, Limits};
+use super::limits::{ConnectionLimiter, ConnectionSlot, LimitReached, Limits};
 use super::response_body::ResponseBody;
 use super::tls::Tls;
 use super::write_batching::{Socket, WriteBatcher};
@@ -47,6 +49,8 @@ const MAX_STREAMS: u32 = 100;
 /// The idle timeout of an HTTP/2 connection, as a multiple of the request head timeout. On HTTP/1 the two timeouts are
 /// equal, because the wait for the next request counts toward the head timeout.
 const IDLE_FACTOR: u32 = 12;
+/// How long requests are treated as part of a backlog after it was last seen.
+const BACKLOG_MEMORY: Duration = Duration::from_secs(10);
 
 /// A running listener.
 pub struct Listener {
@@ -70,12 +74,13 @@ impl Listener {
         runtime: &Handle,
     ) -> io::Result<Listener> {
         // A socket is registered with the runtime that creates it, so it must be bound on `runtime`.
-        let listener = runtime.spawn(TcpListener::bind(address)).await.map_err(io::Error::other)??;
+        let listener = runtime.spawn(async move { Backlog::bind(address) }).await.map_err(io::Error::other)??;
         let address = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
         // Batching only helps if all connections share one thread; otherwise each connection sends its own responses.
         let batcher = state.context.offload.is_some().then(Arc::default);
-        let task = runtime.spawn(run(Accepting { state, serves, tls, stopping, batcher }, listener));
+        let task =
+            runtime.spawn(run(Accepting { state, serves, tls, stopping, batcher, backlogged_at: None }, listener));
         Ok(Listener { address, task: Some(task), stop })
     }
 
@@ -107,10 +112,12 @@ struct Accepting {
     tls: Option<Tls>,
     stopping: watch::Receiver<bool>,
     batcher: Option<Arc<WriteBatcher>>,
+    /// The last time at which connections arrived faster than they were served.
+    backlogged_at: Option<Instant>,
 }
 
 /// Runs the accept loop and the write batcher's tasks. If one of them ends or panics, so does this function.
-async fn run(accepting: Accepting, listener: TcpListener) {
+async fn run(accepting: Accepting, listener: Backlog) {
     let Some((batcher, offload)) = accepting.batcher.clone().zip(accepting.state.context.offload.clone()) else {
         return accept(accepting, listener).await;
     };
@@ -123,7 +130,7 @@ async fn run(accepting: Accepting, listener: TcpListener) {
     }
 }
 
-async fn accept(accepting: Accepting, listener: TcpListener) {
+async fn accept(mut accepting: Accepting, mut listener: Backlog) {
     let mut stopping = accepting.stopping.clone();
     let limiter = match accepting.serves {
         Serves::Api => accepting.state.connections.clone(),
@@ -132,17 +139,24 @@ async fn accept(accepting: Accepting, listener: TcpListener) {
     };
     let mut connections = JoinSet::new();
     loop {
-        tokio::select! {
+        let accepted = tokio::select! {
             () = stop_requested(&mut stopping) => break,
-            accepted = listener.accept() => match accepted {
-                Ok((stream, peer)) => admit(&accepting, &limiter, &mut connections, stream, peer.ip()),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            },
-            // Reaps finished tasks, which would otherwise accumulate in the set.
-            Some(_) = connections.join_next(), if !connections.is_empty() => {}
+            accepted = listener.accept() => accepted,
+        };
+        // Finished tasks would otherwise accumulate in the set.
+        while connections.try_join_next().is_some() {}
+
+        if accepting.serves == Serves::Api && listener.is_persistent() {
+            accepting.backlogged_at = Some(Instant::now());
+            let replica = &accepting.state.context.replica;
+            replica.record_overload(format_args!("connections are arriving faster than its CPU can serve them"));
+        }
+        match accepted {
+            Ok((stream, peer)) => admit(&accepting, &limiter, &mut connections, stream, peer.ip()),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection");
+                sleep(ACCEPT_PAUSE).await;
+            }
         }
     }
     drop(listener);
@@ -169,15 +183,20 @@ fn admit(accepting: &Accepting, limiter: &ConnectionLimiter, tasks: &mut JoinSet
         Ok(slot) => slot,
         Err(full) => {
             counter!(metrics::HTTP_REFUSED_CONNECTIONS, "limit" => full.name()).increment(1);
+            if accepting.serves == Serves::Api {
+                let setting = if full == LimitReached::Total { "connections" } else { "connections_per_address" };
+                let effect =
+                    format_args!("refusing connections from {}, because `{setting}` is reached", peer.to_canonical());
+                accepting.state.context.replica.record_overload(effect);
+            }
             return;
         }
     };
     let accepting = accepting.clone();
     tasks.spawn(async move {
-        let _slot = slot;
         gauge!(metrics::HTTP_CONNECTIONS).increment(1.0);
         let _open = OpenConnection;
-        connect(accepting, stream, peer).await;
+        connect(accepting, stream, peer, &slot).await;
     });
 }
 
@@ -190,22 +209,21 @@ impl Drop for OpenConnection {
     }
 }
 
-async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr) {
+async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr, slot: &ConnectionSlot) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "a connection was closed before it was served");
         return;
     }
-    let limits = accepting.state.limits.clone();
-    let until = Instant::now() + limits.handshake;
+    let until = Instant::now() + slot.limits.handshake;
     if accepting.tls.is_some() && speaks_plain_http(&stream, until).await {
         reject_plain_http(stream).await;
         return;
     }
     let stream = Socket::new(stream, accepting.batcher.clone());
     match accepting.tls.clone() {
-        None => serve(accepting, stream, peer, &limits).await,
+        None => serve(accepting, stream, peer, slot).await,
         Some(tls) => match timeout_at(until, tls.accept(stream)).await {
-            Ok(Ok(stream)) => serve(accepting, stream, peer, &limits).await,
+            Ok(Ok(stream)) => serve(accepting, stream, peer, slot).await,
             Ok(Err(error)) => tracing::debug!(peer = %peer.to_canonical(), %error, "the TLS handshake failed"),
             Err(_elapsed) => tracing::debug!(peer = %peer.to_canonical(), "the TLS handshake timed out"),
         },
@@ -237,10 +255,12 @@ async fn reject_plain_http(mut stream: TcpStream) {
     }
 }
 
-fn protocol(limits: &Limits) -> auto::Builder<TokioExecutor> {
+fn protocol(slot: &ConnectionSlot) -> auto::Builder<TokioExecutor> {
+    let limits = &slot.limits;
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
+        .keep_alive(slot.first_load < Load::Reserve)
         // The connection's idle timeout replaces this timer. See the `connection` module.
         .header_read_timeout(None)
         // `max_headers` keeps its default of 100: if it is set, hyper allocates the headers' buffer for each request.
@@ -257,23 +277,32 @@ fn protocol(limits: &Limits) -> auto::Builder<TokioExecutor> {
     builder
 }
 
-async fn serve<T>(accepting: Accepting, stream: T, peer: IpAddr, limits: &Limits)
+async fn serve<T>(accepting: Accepting, stream: T, peer: IpAddr, slot: &ConnectionSlot)
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Accepting { state, serves, mut stopping, .. } = accepting;
+    let Accepting { state, serves, mut stopping, backlogged_at, .. } = accepting;
+    let limits = &slot.limits;
     let idle = Arc::new(Idle::new());
     let filters = warp::service(routes(serves));
     let requests = Arc::clone(&idle);
     let head = limits.head;
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         // On HTTP/1, idle time counts toward the next request's head timeout. HTTP/2 may be idle for longer.
-        let idle_timeout = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
+        let may_idle = request.version() == Version::HTTP_2 && slot.first_load == Load::Normal;
+        let idle_timeout = if may_idle { head * IDLE_FACTOR } else { head };
         let running = requests.begin(idle_timeout);
         let is_head = request.method() == Method::HEAD;
         let response = if request.uri().path_and_query().is_some() && request.method() != Method::CONNECT {
             let has_body = !request.body().is_end_stream();
-            request.extensions_mut().insert(Arrival { state: Arc::clone(&state), peer, has_body });
+            request.extensions_mut().insert(Arrival {
+                state: Arc::clone(&state),
+                peer,
+                has_body,
+                body_timeout: limits.body,
+                load: slot.load(),
+                is_backlogged: backlogged_at.is_some_and(|at| at.elapsed() < BACKLOG_MEMORY),
+            });
             Either::Left(filters.clone().call(request))
         } else {
             Either::Right(ready(Ok::<_, Infallible>(no_path(request.method().clone(), peer))))
@@ -283,7 +312,7 @@ where
             Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, running)))
         })
     });
-    let protocol = protocol(limits);
+    let protocol = protocol(slot);
     let connection =
         protocol.serve_connection(TokioIo::new(StallLimited::new(stream, limits.stall, Arc::clone(&idle))), service);
     tokio::pin!(connection);

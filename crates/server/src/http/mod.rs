@@ -4,6 +4,7 @@
 //! goes to the console or to a dialect in `quartermaster_api`. This module is independent of their routes and of the
 //! licensing rules, and is the only one that uses warp.
 
+mod backlog;
 mod client_address;
 mod connection;
 mod filters;

@@ -79,6 +79,11 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
         .with_no_client_auth()
         .with_single_cert(chain, secret)?;
     config.alpn_protocols = [&b"h2"[..], b"http/1.1", b"http/1.0"].map(<[u8]>::to_vec).into();
+
+    // Agents reconnect for each report, and there are too many for a session cache. Each configuration has its own ticket
+    // key, so that clients see a renewed certificate. Early data stays disabled, because it could be replayed.
+    config.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
+    config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
 }
 

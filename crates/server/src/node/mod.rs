@@ -58,6 +58,7 @@ use crate::http::limits::Limits;
 use crate::http::listener::Listener;
 use crate::http::tls::Tls;
 use crate::http::{ServerState, Serves};
+pub use open_files::raise_limit as raise_open_files_limit;
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -370,10 +371,11 @@ fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<(
 fn limits(config: &NodeConfig) -> Limits {
     let files = open_files::raise_limit();
     let connections = open_files::connections(config.connections, files);
-    tracing::info!(open_files = files, connections, "process limits");
+    let connections_per_address = config.connections_per_address.unwrap_or(open_files::share_of_address(connections));
+    tracing::info!(open_files = files, connections, connections_per_address, "process limits");
     Limits {
         connections,
-        connections_per_address: config.connections_per_address,
+        connections_per_address,
         request: config.request_timeout,
         drain: config.drain_timeout,
         ..Limits::default()

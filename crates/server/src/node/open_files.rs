@@ -10,9 +10,11 @@ const MAX_OPEN_FILES: u64 = 1 << 20;
 const RESERVED: u64 = 896;
 /// Minimum number of connections, however low the limit is.
 const MIN_CONNECTIONS: usize = 64;
+/// Minimum default for one address, which may be a proxy or a NAT gateway.
+const MIN_CONNECTIONS_PER_ADDRESS: usize = 1_024;
 
 /// Raises the soft limit, often 1,024, to the hard limit. Returns the resulting limit.
-pub(super) fn raise_limit() -> u64 {
+pub fn raise_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(MAX_OPEN_FILES).min(MAX_OPEN_FILES);
     if limit.current.is_some_and(|current| current < wanted)
@@ -27,6 +29,11 @@ pub(super) fn raise_limit() -> u64 {
 pub(super) fn connections(configured: usize, files: u64) -> usize {
     let room = usize::try_from(files.saturating_sub(RESERVED)).unwrap_or(usize::MAX);
     configured.min(room.max(MIN_CONNECTIONS))
+}
+
+/// Returns the default limit for one address.
+pub(super) fn share_of_address(connections: usize) -> usize {
+    (connections / 4).max(MIN_CONNECTIONS_PER_ADDRESS)
 }
 
 #[cfg(test)]

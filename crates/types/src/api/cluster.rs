@@ -133,6 +133,9 @@ pub struct Member {
     /// True if the node has a leader but its writes do not complete; otherwise absent. Reported since version 0.4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub busy: bool,
+    /// True if the node has turned clients away within the last minute; otherwise absent. Reported since version 0.5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
     /// The peer host names that the node resolves slowly or not at all; absent if there are none. Reported since
     /// version 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

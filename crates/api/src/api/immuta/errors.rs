@@ -131,7 +131,11 @@ fn license(problem: &LicenseError) -> Response {
 fn unavailable(unavailable: &Unavailable) -> Response {
     let busy = || boom(StatusCode::SERVICE_UNAVAILABLE, unavailable.to_string()).with("retry-after", "1");
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => busy(),
+        Unavailable::NoLeader
+        | Unavailable::Busy
+        | Unavailable::Overloaded { .. }
+        | Unavailable::NotServing(_)
+        | Unavailable::TimeNotSet => busy(),
         Unavailable::Unknown => boom(StatusCode::GATEWAY_TIMEOUT, unavailable.to_string()),
         Unavailable::TooLarge { most, .. } => {
             boom(StatusCode::PAYLOAD_TOO_LARGE, format!("Payload content length greater than maximum allowed: {most}"))

@@ -277,6 +277,13 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
             ErrorMessage { done: Done::Unknown, ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }
         }
         Unavailable::Busy => retry(describe(busy, "busy", message, "try again in a moment")),
+        Unavailable::Overloaded { retry_after_s } => describe(
+            busy,
+            "overloaded",
+            message,
+            "try again after the given delay; a place in a queue is kept until then",
+        )
+        .numbers(json!({"retry_after_s": retry_after_s})),
         Unavailable::TooLarge { bytes, most } => {
             describe(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less data per request")
                 .numbers(json!({"bytes": bytes, "limit_bytes": most}))

@@ -201,9 +201,11 @@ fn about_licenses(refusal: &Refusal) -> Option<Value> {
 fn unavailable(unavailable: &Unavailable) -> Response {
     let busy = |status| error(status, "SERVICE_UNAVAILABLE", unavailable.to_string());
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
-            busy(StatusCode::SERVICE_UNAVAILABLE).with("retry-after", "1")
-        }
+        Unavailable::NoLeader
+        | Unavailable::Busy
+        | Unavailable::Overloaded { .. }
+        | Unavailable::NotServing(_)
+        | Unavailable::TimeNotSet => busy(StatusCode::SERVICE_UNAVAILABLE).with("retry-after", "1"),
         Unavailable::Unknown => busy(StatusCode::GATEWAY_TIMEOUT),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "FILE_TOO_LARGE", unavailable.to_string()),
         Unavailable::Membership(_)

@@ -170,6 +170,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
             error(busy, "not_serving", message).with(RETRY_AFTER, "1")
         }
+        Unavailable::Overloaded { .. } => error(busy, "busy", message),
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: check the license before retrying")),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message),

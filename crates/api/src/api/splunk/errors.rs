@@ -217,9 +217,11 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
     let message = unavailable.to_string();
     let busy = |message: String| error(StatusCode::SERVICE_UNAVAILABLE, message).with(RETRY_AFTER, "1");
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
-            busy(message)
-        }
+        Unavailable::NoLeader
+        | Unavailable::Busy
+        | Unavailable::Overloaded { .. }
+        | Unavailable::NotServing(_)
+        | Unavailable::TimeNotSet => busy(message),
         Unavailable::Unknown => ErrorBody { not_done: false, ..error(StatusCode::GATEWAY_TIMEOUT, message) },
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),
         Unavailable::Membership(_)

@@ -197,7 +197,7 @@ impl Run {
     }
 
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
-        let client = context.client.connect()?;
+        let client = context.client.connect()?.with_random_start();
         let requests = self.requests(wrapper)?;
         messages::show_client_warnings();
         let mut signals = Signals::new(&FORWARDED)?;

@@ -30,6 +30,9 @@ pub const MAX_AUDIT_BYTES: u64 = 16 << 20;
 pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
 /// Maximum number of bytes of records of any kind that an account adds to the journal in a day.
 pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
+/// Like [`MAX_JOURNAL_BYTES`], for an account that takes seats. Each waiting job sends 4,320 heartbeats a day, and this
+/// leaves 1 MiB for each job of the largest array.
+pub const MAX_SEAT_JOURNAL_BYTES: u64 = 32 << 30;
 /// Like [`MAX_JOURNAL_BYTES`], for an account that reports for many slaves: 1 MiB for each of a million slaves.
 pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;
 
@@ -161,7 +164,13 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     if written < MAX_JOURNAL_BYTES || is_exempt(state, user) {
         return Ok(());
     }
-    let most = if reports_for_many_slaves(state, user) { MAX_FLEET_JOURNAL_BYTES } else { MAX_JOURNAL_BYTES };
+    let most = if reports_for_many_slaves(state, user) {
+        MAX_FLEET_JOURNAL_BYTES
+    } else if state.rules.allows_job_arrays() && has_right(state, user, Right::TakeSeats) {
+        MAX_SEAT_JOURNAL_BYTES
+    } else {
+        MAX_JOURNAL_BYTES
+    };
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
 }
 

@@ -187,16 +187,9 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
 
 fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
     let seat_type = &entry.seat_type;
-    let id = entry.id;
-    count_in(seats, &entry.user, seat_type, &entry.address, id);
-    seats.queue.insert((seat_type.clone(), entry.rank, id));
-    for principal in &entry.principals {
-        seats.reservation_queues.insert((seat_type.clone(), principal.clone(), entry.rank, id));
-    }
+    seats.insert_queue_entry(Arc::new(entry.clone()));
     seats.tallies.entry(seat_type.clone()).or_default().waiting += 1;
-    seats.last = seats.last.max(id);
-    seats.deadlines.insert((entry.ends, id));
-    seats.queue_entries.insert(id, Arc::new(entry.clone()));
+    seats.last = seats.last.max(entry.id);
     history::day_entry(seats, today, seat_type).queued += 1;
     update_ready(seats, seat_type);
 }
@@ -208,6 +201,7 @@ fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
     seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
     seats.queue.remove(&(seat_type.clone(), entry.rank, id));
+    decrement(&mut seats.queue_blocks, queue::block_of(entry));
     for principal in &entry.principals {
         seats.reservation_queues.remove(&(seat_type.clone(), principal.clone(), entry.rank, id));
     }
@@ -351,7 +345,7 @@ fn count_out(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, i
 }
 
 /// Decrements a counter and removes it at 0. Returns whether it was removed.
-fn decrement(counts: &mut Map<(Name, Name), u32>, key: (Name, Name)) -> bool {
+fn decrement<K: Ord + Clone>(counts: &mut Map<K, u32>, key: K) -> bool {
     let Some(count) = counts.get_mut(&key) else { return false };
     *count -= 1;
     let last = *count == 0;
@@ -382,11 +376,12 @@ impl Seats {
         }
     }
 
-    /// Loads a queue entry of a checkpoint and updates the indexes.
-    pub(in crate::domain) fn load_queue_entry(&mut self, entry: Arc<QueueEntry>) {
+    /// Adds a queue entry and updates the indexes, but not the tallies, which checkpoints store separately.
+    pub(in crate::domain) fn insert_queue_entry(&mut self, entry: Arc<QueueEntry>) {
         count_in(self, &entry.user, &entry.seat_type, &entry.address, entry.id);
         self.deadlines.insert((entry.ends, entry.id));
         self.queue.insert((entry.seat_type.clone(), entry.rank, entry.id));
+        *self.queue_blocks.entry(queue::block_of(&entry)).or_default() += 1;
         for principal in &entry.principals {
             self.reservation_queues.insert((entry.seat_type.clone(), principal.clone(), entry.rank, entry.id));
         }

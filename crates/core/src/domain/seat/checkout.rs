@@ -7,8 +7,8 @@ use super::rules::{Principal, SeatRules};
 use super::state::Seats;
 use super::types::SeatType;
 use super::{
-    Checkout, MAX_QUEUE_LENGTH, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry,
-    Session, lease, principals,
+    Checkout, MAX_QUEUE_LENGTH, MAX_QUEUE_LENGTH_BEFORE_RULES_9, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER,
+    MAX_SEATS_PER_USER_BEFORE_RULES_9, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, lease, principals,
 };
 use crate::domain::account::MAX_TOKENS;
 use crate::domain::command::Intent;
@@ -87,6 +87,7 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank, state.now);
     let id = seats.last + 1;
     let can_wait = request.queue && need.least <= max_workers(seats, seat_type);
+    let max_waiting = if state.rules.allows_job_arrays() { MAX_QUEUE_LENGTH } else { MAX_QUEUE_LENGTH_BEFORE_RULES_9 };
     let seat_type = name.clone();
     let user = user.clone();
     let address = request.address.clone();
@@ -111,8 +112,8 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
             Ok(SeatEvent::Taken { session: Box::new(session), hash: request.hash })
         }
         Err(refusal) if !can_wait => Err(refusal),
-        Err(_) if seats.tally(&seat_type).waiting >= MAX_QUEUE_LENGTH => {
-            Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: MAX_QUEUE_LENGTH })
+        Err(_) if seats.tally(&seat_type).waiting >= max_waiting => {
+            Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting })
         }
         Err(_) => {
             let ends = state.now.plus_ms(rules.place_ms);
@@ -167,8 +168,10 @@ fn check_limits(
     if seats.sessions.len() + seats.queue_entries.len() >= MAX_SESSIONS {
         return Err(Refusal::TooMany { what: "sessions".into(), limit: MAX_SESSIONS as u64 });
     }
-    if seats.count_of_user(user) >= MAX_SEATS_PER_USER {
-        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: MAX_SEATS_PER_USER as u64 });
+    let max_seats =
+        if state.rules.allows_job_arrays() { MAX_SEATS_PER_USER } else { MAX_SEATS_PER_USER_BEFORE_RULES_9 };
+    if seats.count_of_user(user) >= max_seats {
+        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: max_seats as u64 });
     }
     let has = seats.per_user.get(&(user.clone(), seat_type.clone())).copied().unwrap_or(0);
     if let Some(limit) = rules.per_user.filter(|limit| has >= *limit) {

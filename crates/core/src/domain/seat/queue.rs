@@ -12,6 +12,9 @@ use crate::domain::name::Name;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
+/// The number of consecutive ids that are counted together. It is about the square root of the longest queue.
+const BLOCK_IDS: u64 = 256;
+
 /// Returns the next steps of all queues, at most `budget`. Empty when no client can be served.
 pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     if state.seats.ready.is_empty() {
@@ -82,12 +85,19 @@ fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, 
     }
 }
 
-/// Returns an entry's one-based position in its queue. This takes linear time, so use it only for responses, not in the
-/// rules.
+/// Returns the key of an entry's block in [`Seats::queue_blocks`].
+pub(super) fn block_of(entry: &QueueEntry) -> (Name, u8, u64) {
+    (entry.seat_type.clone(), entry.rank, entry.id - entry.id % BLOCK_IDS)
+}
+
+/// Returns an entry's one-based position in its queue.
 #[must_use]
 pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
-    let ahead = seats.queue.range((entry.seat_type.clone(), 0, 0)..(entry.seat_type.clone(), entry.rank, entry.id));
-    1 + ahead.count() as u64
+    let block = block_of(entry);
+    let earlier_blocks = seats.queue_blocks.range((entry.seat_type.clone(), 0, 0)..block.clone());
+    let in_earlier_blocks: u64 = earlier_blocks.map(|(_, count)| u64::from(*count)).sum();
+    let in_own_block = seats.queue.range(block..(entry.seat_type.clone(), entry.rank, entry.id)).count();
+    1 + in_earlier_blocks + in_own_block as u64
 }
 
 /// Returns the estimated wait at this position, from how fast seats were returned lately, or `None` if none was

@@ -80,6 +80,8 @@ pub struct Seats {
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
     /// above.
     pub queue: Set<(Name, u8, u64)>,
+    /// The number of entries in each block of consecutive keys of `queue`, by the block's first possible key.
+    pub queue_blocks: Map<(Name, u8, u64), u32>,
     /// Like `queue`, for each principal whose reservation a queue entry may use.
     pub reservation_queues: Set<(Name, Principal, u8, u64)>,
     /// Sessions and queue entries by user.

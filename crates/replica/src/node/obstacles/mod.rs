@@ -3,6 +3,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod busy;
+pub(crate) mod overload;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,6 +29,7 @@ impl Obstacles {
                 lookups: addresses::problems(shared),
                 room,
                 lacks_backup_folder: !shared.has_backup_folder,
+                is_overloaded: shared.overload.is_current(),
             };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
@@ -51,10 +53,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 async fn poll_peers(shared: &Shared) {
     let ask = |node: u64| async move {
-        if let Ok(PeerReply::Obstacles(told)) =
-            shared.peers.call(node, PeerCall::Obstacles, Instant::now() + POLL_INTERVAL).await
-        {
-            shared.peer_obstacles.lock().insert(node, told);
+        let call = |call| shared.peers.call(node, call, Instant::now() + POLL_INTERVAL);
+        let (obstacles, overload) = tokio::join!(call(PeerCall::Obstacles), call(PeerCall::IsOverloaded));
+        if let Ok(PeerReply::Obstacles(obstacles)) = obstacles {
+            let is_overloaded = matches!(overload, Ok(PeerReply::IsOverloaded(true)));
+            shared.peer_obstacles.lock().insert(node, Obstacles { is_overloaded, ..obstacles });
         }
     };
     loop {

@@ -181,7 +181,7 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
-            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) => {
+            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::IsOverloaded => {
                 PeerReply::Obstacles(crate::types::Obstacles::default())
             }
             PeerCall::Health => PeerReply::Health(crate::types::NodeHealth::default()),

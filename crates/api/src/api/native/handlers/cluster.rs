@@ -234,6 +234,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         sync_us: health.and_then(|health| health.sync).map(micros),
         takes_writes: health.map(|health| health.takes_writes),
         busy: member.obstacles.is_busy,
+        overloaded: member.obstacles.is_overloaded,
         lookup_problems: (member.obstacles.lookups.iter().cloned())
             .map(|lookup| schema::LookupProblem {
                 host: lookup.host,

@@ -17,6 +17,7 @@ use super::{Call, Result, missing};
 use crate::api::error::BadRequest;
 use crate::api::native::{as_of, errors, explain, journal_view, schema};
 use crate::api::response::Response;
+use crate::api::shedding;
 use crate::api::{consistency, truncate};
 
 /// Default number of records on a page.
@@ -88,6 +89,9 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     let wait_ms = call.head.number("wait_ms")?.unwrap_or(0);
     if wait_ms > MAX_WAIT_MS {
         return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("must be at most {MAX_WAIT_MS}") }.into());
+    }
+    if wait_ms > 0 {
+        shedding::admit_long_poll(call)?;
     }
     if let Some(refusal) = refuse_position(call, after)? {
         return Ok(refusal);

@@ -22,6 +22,7 @@ pub(super) mod replay;
 pub(super) mod seat;
 pub(super) mod seat_binding;
 pub(super) mod seat_proof;
+mod seat_wait;
 pub(super) mod session;
 pub(super) mod settings;
 mod sheet;

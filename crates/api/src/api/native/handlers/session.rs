@@ -1,7 +1,6 @@
 //! Handlers for sessions: taking, waiting for, renewing, claiming, borrowing and returning seats.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ::metrics::{counter, histogram};
@@ -17,15 +16,15 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seats::{self, SeatView};
+use quartermaster_replica::Consistency;
 use quartermaster_replica::metrics;
-use quartermaster_replica::{Consistency, View};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::audit::failed;
 use super::list::{self, Rows};
 use super::seat::{may_see, requested_type};
 use super::usage::with_cluster;
-use super::{Call, Result, bad_body, done, missing};
+use super::{Call, Result, bad_body, done, missing, seat_wait};
 use crate::api::error::ApiError;
 use crate::api::native::schema::{self, SeatState};
 use crate::api::request::Head;
@@ -33,17 +32,8 @@ use crate::api::response::Response;
 use crate::api::{borrow_proof, submit};
 use crate::auth::token;
 
-/// Maximum wait for a seat. A long poll gets an extended deadline, which leaves time for the claim.
-const MAX_WAIT_MS: u64 = 20_000;
 /// Minimum time allowed for the claim after a wait, because the request's own deadline may have passed by then.
 const MIN_CLAIM_TIME: Duration = Duration::from_secs(5);
-/// The polling interval of a waiting request while few requests are waiting on this node.
-const CHECK_MS: u64 = 20;
-/// Maximum number of polls per millisecond by all waiting requests together. More would slow the node down.
-const MAX_CHECKS_PER_MS: u64 = 50;
-
-/// The number of requests that are waiting on this node.
-static WAITING: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the caller's own seat.
 pub(in crate::api::native) async fn give_back(call: &mut Call) -> Result {
@@ -216,19 +206,12 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     Ok(Response::ok(&found.filter(mine).ok_or_else(|| missing("seat or place in line", &id.to_string()))?))
 }
 
-fn wait_time(wait_ms: u64) -> Result<Duration> {
-    if wait_ms > MAX_WAIT_MS {
-        return Err(bad_body(format!(
-            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request (you keep your queue position)"
-        )));
-    }
-    Ok(Duration::from_millis(wait_ms))
-}
-
 /// Takes a seat, or waits for one.
 pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::CheckoutRequest>().await?;
-    let wait = wait_time(request.wait_ms)?;
+    let wait = seat_wait::wait_time(request.wait_ms)?;
+    seat_wait::admit(call, wait)?;
+
     let over = match request.over.as_deref() {
         None | Some("clamp") => OverflowPolicy::Clamp,
         Some("refuse") => OverflowPolicy::Refuse,
@@ -256,7 +239,7 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
         }
     };
     let id = seat_of(&reply.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
-    let state = wait_for_seat(call, reply.view, id, wait).await?.state;
+    let state = seat_wait::wait(call, reply.view, id, wait).await?.state;
     let held = state.seats.sessions.get(&id);
     if let Some(session) = held {
         count(&call.head, &session.seat_type, "granted", "ok");
@@ -302,51 +285,15 @@ fn seat_of(outcome: &Outcome) -> Option<u64> {
     })
 }
 
-/// Counts as a waiting request on this node until it is dropped.
-struct Waiting;
-
-impl Waiting {
-    fn begin() -> Waiting {
-        WAITING.fetch_add(1, Ordering::Relaxed);
-        Waiting
-    }
-
-    /// Returns the time until the next poll. It grows with the number of waiting requests, so the total cost is constant.
-    fn pause(&self) -> Duration {
-        Duration::from_millis(CHECK_MS.max(WAITING.load(Ordering::Relaxed) / MAX_CHECKS_PER_MS))
-    }
-}
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        WAITING.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// Waits until an entry leaves the queue, for at most half of its lease. Local state is enough, because the log
-/// replicates the change to every node.
-async fn wait_for_seat(call: &Call, now: View, id: u64, most: Duration) -> Result<View> {
-    // The entry of a dry run exists only in the previewed state.
-    let entry = now.state.seats.queue_entries.get(&id).filter(|_| !call.head.dry_run);
-    let Some(entry) = entry else { return Ok(now) };
-    let kept = Duration::from_millis(now.state.seats.rules_of(&entry.seat_type).place_ms / 2);
-    let until = Instant::now() + most.min(kept);
-    let (mut view, waiting) = (now, Waiting::begin());
-    while view.state.seats.queue_entries.contains_key(&id) && Instant::now() < until {
-        drop(view);
-        sleep(waiting.pause().min(until.saturating_duration_since(Instant::now()))).await;
-        view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
-    }
-    Ok(view)
-}
-
 /// Renews a session, or renews a queue entry and waits for its seat.
 pub(in crate::api::native) async fn heartbeat(call: &mut Call) -> Result {
     let id = call.number()?;
     let (request, body) = call.json_or_none::<schema::BeatRequest>().await?;
-    let wait = wait_time(request.unwrap_or_default().wait_ms)?;
+    let wait = seat_wait::wait_time(request.unwrap_or_default().wait_ms)?;
+    seat_wait::admit(call, wait)?;
+
     let reply = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
-    let view = wait_for_seat(call, reply.view, id, wait).await?;
+    let view = seat_wait::wait(call, reply.view, id, wait).await?;
     Ok(with_cluster(Response::ok(&one(&view.state, id)?), &call.head, &view.state))
 }
 

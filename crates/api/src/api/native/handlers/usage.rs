@@ -21,6 +21,7 @@ use crate::api::native::schema::{self, moment};
 use crate::api::request::Head;
 use crate::api::request_metrics::RequestMetrics;
 use crate::api::response::Response;
+use crate::api::shedding;
 
 /// A client sends this header to request the members' URLs. The response returns them in a header of the same name, and
 /// also includes the headers below.
@@ -181,7 +182,8 @@ pub(super) async fn submit<T>(
         results.extend(uniform.iter().map(|counted| result(counted, pool, &mut clear, state)));
     }
     let next = next_report(counted.iter().map(|counted| counted.report.slave), state);
-    Ok(render(results, next))
+    let delay_ms = shedding::extra_report_delay_ms(call, &state.settings);
+    Ok(render(results, next.map(|ms| ms + delay_ms)))
 }
 
 /// Builds the result of one report. `clear` caches a placement history that is known to be free of violations.

@@ -1,0 +1,264 @@
+//! `bench fleet`: simulates the jobs and agents of a site.
+//!
+//! Each of them runs the real client with its own connections and TLS sessions, at the intervals that the cluster sets.
+
+use std::cell::RefCell;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::{
+    Client, ClientConfig, Credential, PLACE_EXPIRED, Pace, Report, Row, SeatError, SeatRequest, Simulation,
+};
+use serde::Serialize;
+use tokio::task::LocalSet;
+use tokio::time::{Instant, sleep_until};
+
+use super::message::{REPORT_BYTES, write_guid};
+use super::{cpu_of, own_cpu};
+use crate::{Context, Failure, warnings};
+
+/// Maximum number of jobs, and of agents, in one process.
+const MAX_CLIENTS: i64 = 1_000_000;
+/// The first of the loopback addresses that clients connect from.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
+/// How long an agent keeps resending its last report after the run, to learn whether it was counted.
+const MAX_FLUSH_TIME: Duration = Duration::from_secs(120);
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster bench fleet --jobs 22000 --type sim --measure 10m
+  quartermaster bench fleet --agents 100000 --addresses 200 --old-clients
+
+This command takes real seats and records real usage. Never run it against a production cluster.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Fleet {
+    /// Number of jobs; those that get no seat wait in the queue
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=MAX_CLIENTS))]
+    jobs: u32,
+    /// Seat type of the jobs
+    #[arg(long = "type", value_name = "NAME", default_value = "bench")]
+    seat_type: String,
+    /// Average time for which a job holds its seat, before a new job takes its place [default: until the end]
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
+    job_time: Option<Duration>,
+    /// Number of agents, each of which reports for one slave
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=MAX_CLIENTS))]
+    agents: u32,
+    /// Spread the clients over the users USER-0, USER-1 and so on, which all have the given password
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    accounts: Option<u32>,
+    /// Spread the clients over this many loopback addresses; the nodes must run on this machine
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_CLIENTS))]
+    addresses: Option<u32>,
+    /// Behave like version 0.4, which keeps its connections, and whose jobs all start at the first node
+    #[arg(long)]
+    old_clients: bool,
+    /// Time over which the clients start, before the measurement
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "1m")]
+    warm_up: Duration,
+    /// Duration of the measurement
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "1m")]
+    measure: Duration,
+    /// Run number, which distinguishes this run's slaves from those of other runs
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    run: u32,
+    /// Measure the CPU time of this process (repeatable)
+    #[arg(long, value_name = "PID")]
+    watch: Vec<u32>,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct Outcome {
+    granted_seats: u64,
+    lost_seats: u64,
+    lost_places: u64,
+    /// All reports that were counted, and their total.
+    reports: u64,
+    reported_bytes: u64,
+    /// The reports that were counted during the measurement.
+    measured_reports: u64,
+    resent_reports: u64,
+    /// The CPU time of each watched process during the measurement.
+    cpu_ms: Vec<u64>,
+    own_cpu_ms: u64,
+    failed_clients: u64,
+    first_error: Option<String>,
+}
+
+/// The state that all clients of a run share.
+struct Run {
+    options: Fleet,
+    config: ClientConfig,
+    start: Instant,
+    end: Instant,
+    outcome: RefCell<Outcome>,
+}
+
+impl Fleet {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        if self.jobs == 0 && self.agents == 0 {
+            return Err(Failure::usage("specify --jobs, --agents or both"));
+        }
+        let config = context.client.config()?;
+        if self.accounts.is_some() && !matches!(config.credential, Credential::Basic { .. }) {
+            return Err(Failure::usage("--accounts requires --user and a password"));
+        }
+        quartermaster_server::node::raise_open_files_limit();
+
+        let start = Instant::now();
+        let end = start + self.warm_up + self.measure;
+        let run = Rc::new(Run { options: self, config, start, end, outcome: RefCell::default() });
+        // The clients would retry forever if the address were wrong.
+        run.client(0)?.whoami().await?;
+
+        let tasks = LocalSet::new();
+        for number in 0..run.options.jobs {
+            let run = Rc::clone(&run);
+            tasks.spawn_local(async move { run.record(run.job(number).await) });
+        }
+        for number in 0..run.options.agents {
+            let run = Rc::clone(&run);
+            tasks.spawn_local(async move { run.record(run.agent(number).await) });
+        }
+        tokio::join!(tasks, run.measure());
+
+        let outcome = run.outcome.take();
+        context.out.stream(&serde_json::json!(outcome), || outcome.summary())?;
+        if let Some(error) = &outcome.first_error {
+            return Err(Failure::failed(format!("{} clients failed; first error: {error}", outcome.failed_clients)));
+        }
+        if outcome.lost_seats + outcome.lost_places > 0 {
+            return Err(Failure::failed("some jobs lost their seats or their places in the queue"));
+        }
+        Ok(())
+    }
+}
+
+impl Run {
+    fn client(&self, number: u32) -> Result<Client, Failure> {
+        let mut config = self.config.clone();
+        if let (Some(accounts), Credential::Basic { user, .. }) = (self.options.accounts, &mut config.credential) {
+            *user = format!("{user}-{}", number % accounts);
+        }
+        let address =
+            self.options.addresses.map(|count| Ipv4Addr::from(FIRST_ADDRESS.to_bits() + number % count).into());
+        Ok(Client::simulated(config, None, Simulation { address, keeps_connections: self.options.old_clients })?)
+    }
+
+    fn record(&self, result: Result<(), Failure>) {
+        if let Err(failure) = result {
+            let mut outcome = self.outcome.borrow_mut();
+            outcome.failed_clients += 1;
+            outcome.first_error.get_or_insert(failure.message);
+        }
+    }
+
+    async fn measure(&self) {
+        sleep_until(self.start + self.options.warm_up).await;
+        let cpu_before = cpu_of(&self.options.watch);
+        let own_cpu_before = own_cpu();
+        let reports_before = self.outcome.borrow().reports;
+
+        sleep_until(self.end).await;
+        let ms = |after: u64, before: u64| after.saturating_sub(before) / 1_000_000;
+        let mut outcome = self.outcome.borrow_mut();
+        outcome.measured_reports = outcome.reports - reports_before;
+        outcome.own_cpu_ms = ms(own_cpu(), own_cpu_before);
+        outcome.cpu_ms =
+            cpu_of(&self.options.watch).into_iter().zip(cpu_before).map(|(after, before)| ms(after, before)).collect();
+    }
+
+    /// Runs one job after the other, as `seat run --wait` would.
+    async fn job(&self, number: u32) -> Result<(), Failure> {
+        let delay = self.options.warm_up * number / self.options.jobs;
+        sleep_until(self.start + delay).await;
+        // The jobs leave gradually, and the last ones first, so that leaving does not cause a wave of grants.
+        let end = self.end + (self.options.warm_up - delay) / 2;
+        let mut request = SeatRequest::new(&self.options.seat_type);
+        request.wait = Some(Duration::MAX);
+        request.client = format!("bench job {number}");
+
+        while Instant::now() < self.end {
+            let client = self.client(number)?;
+            let client = if self.options.old_clients { client } else { client.with_random_start() };
+            let progress = |text: &str| self.outcome.borrow_mut().lost_places += u64::from(text == PLACE_EXPIRED);
+            let mut seat = match Box::pin(client.take_seat_until(request.clone(), sleep_until(end), progress)).await {
+                Ok(seat) => seat,
+                Err(SeatError::Cancelled) => break,
+                Err(error) => return Err(Failure::failed(error.to_string())),
+            };
+            self.outcome.borrow_mut().granted_seats += 1;
+
+            let id = seat.details().seat;
+            let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
+            let done = self.options.job_time.map_or(end, |average| end.min(Instant::now() + average * random / 128));
+            let was_stopped = tokio::time::timeout_at(done, seat.lost()).await.is_ok();
+            self.outcome.borrow_mut().lost_seats += u64::from(was_stopped || seat.details().seat != id);
+            seat.release().await?;
+        }
+        Ok(())
+    }
+
+    /// Reports at the pace that the cluster sets, as `agent` would.
+    async fn agent(&self, number: u32) -> Result<(), Failure> {
+        sleep_until(self.start + self.options.warm_up * number / self.options.agents).await;
+        let client = self.client(number)?.with_random_start();
+        let row = Row {
+            bytes: REPORT_BYTES,
+            sourcetype: Some("syslog".to_owned()),
+            host: Some(format!("host-{number}")),
+            source: Some("/var/log/syslog".to_owned()),
+            index: None,
+        };
+        let epoch = Some(uuid::Uuid::new_v4().to_string());
+        let mut report = Report { epoch, sequence: Some(1), rows: vec![row], ..Report::default() };
+        write_guid(&mut report.slave, self.options.run, number.into());
+
+        let mut pace = Pace::default();
+        let left = Arc::default();
+        loop {
+            let delivery = Box::pin(client.deliver_reports(std::slice::from_ref(&report), &left)).await;
+            let response = delivery.map(|delivery| delivery.response);
+            let next = Instant::now() + pace.after(&response);
+            match response {
+                Ok(response) if response.results[0].is_counted() => {
+                    report.sequence = report.sequence.map(|sequence| sequence + 1);
+                    let mut outcome = self.outcome.borrow_mut();
+                    outcome.reports += 1;
+                    outcome.reported_bytes += REPORT_BYTES;
+                    if next >= self.end {
+                        break;
+                    }
+                }
+                Ok(response) => {
+                    let reason = response.results[0].reason.as_deref().unwrap_or_default();
+                    return Err(Failure::refused(format!("a report was not counted: {reason}")));
+                }
+                Err(error) if error.is_denied() || next > self.end + MAX_FLUSH_TIME => return Err(error.into()),
+                Err(_) => self.outcome.borrow_mut().resent_reports += 1,
+            }
+            sleep_until(next).await;
+        }
+
+        // Dropping the client would close its connection earlier than a real agent does.
+        sleep_until(self.end).await;
+        Ok(())
+    }
+}
+
+impl Outcome {
+    fn summary(&self) -> String {
+        let Outcome { granted_seats, lost_seats, lost_places, reports, reported_bytes, resent_reports, .. } = self;
+        format!(
+            "jobs: {granted_seats} seats granted, {lost_seats} seats lost, {lost_places} places lost\n\
+             agents: {reports} reports of {reported_bytes} bytes in total, {resent_reports} sent again\n\
+             during the measurement: {} reports, CPU ms {:?} (generator {})\n",
+            self.measured_reports, self.cpu_ms, self.own_cpu_ms
+        )
+    }
+}

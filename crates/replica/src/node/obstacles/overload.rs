@@ -1,0 +1,37 @@
+//! Remembers that the API has turned clients away, so that the log and every node's status can say so.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// How long a node counts as overloaded after the last sign of it, and the minimum interval between two warnings.
+const MEMORY: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(crate) struct Overload(Mutex<Times>);
+
+#[derive(Default)]
+struct Times {
+    seen: Option<Instant>,
+    logged: Option<Instant>,
+}
+
+fn is_recent(time: Option<Instant>) -> bool {
+    time.is_some_and(|time| time.elapsed() < MEMORY)
+}
+
+impl Overload {
+    pub(crate) fn record(&self, effect: std::fmt::Arguments<'_>) {
+        let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        times.seen = Some(Instant::now());
+        if !is_recent(times.logged) {
+            times.logged = times.seen;
+            tracing::warn!("this node is overloaded: {effect}; see \"Overload\" in docs/sizing.md");
+        }
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        is_recent(self.0.lock().unwrap_or_else(PoisonError::into_inner).seen)
+    }
+}
