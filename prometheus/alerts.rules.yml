@@ -492,7 +492,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} of the nodes cannot read the keys of OpenID Connect provider {{ $labels.provider }}"
+          summary: "{{ $value }} of the nodes cannot use OpenID Connect provider {{ $labels.provider }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#oidcproviderdown'
       # The settings differ briefly during a rolling restart.
       - alert: OidcSettingsDiffer

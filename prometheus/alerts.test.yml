@@ -1054,7 +1054,7 @@ tests:
         alertname: OidcProviderDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, provider: corp }
-            exp_annotations: { summary: 1 of the nodes cannot read the keys of OpenID Connect provider corp, runbook_url: docs/monitoring.md#oidcproviderdown }
+            exp_annotations: { summary: 1 of the nodes cannot use OpenID Connect provider corp, runbook_url: docs/monitoring.md#oidcproviderdown }
       - eval_time: 35m
         alertname: OidcSettingsDiffer
         exp_alerts:

@@ -174,7 +174,9 @@ impl ClientOptions {
                     None => format!("the login for context {name} is no longer valid: {}", failure.message),
                 };
                 let context = if self.context_name().is_some() { format!(" --context {name}") } else { String::new() };
-                Failure::new(failure.exit, message).hint(format!("sign in again: quartermaster login{context}"))
+                Failure::new(failure.exit, message).hint(format!(
+                    "sign in again: quartermaster login{context} (with --token-file if you have no password)"
+                ))
             }
             (_, Some(user)) => {
                 failure.hint(format!("wrong user name or password for {user}, or the account is disabled"))

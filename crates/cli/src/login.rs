@@ -4,6 +4,8 @@ use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
 use quartermaster_api::health::with_name;
+use quartermaster_client::Request;
+use quartermaster_client::types::{Identity, Page, Token};
 use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Proxy, Secret};
 use serde_json::{Value, json};
 
@@ -18,11 +20,12 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster login --addr https://n1:8089,https://n2:8089 --ca ca.pem --user admin
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
+  quartermaster login --addr https://n1:8089 --ca ca.pem --token-file console.token
   quartermaster context use test
 
 The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
 not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
-written to a file.";
+written to a file. Without a password, create a token in the console: it is stored as it is.";
 
 const CONTEXT_EXAMPLES: &str = "\
 Examples:
@@ -74,7 +77,8 @@ impl Login {
         }
         let options = context.client.for_login()?;
         let client = options.connect()?;
-        let user = client.whoami().await.map_err(|error| options.explain(error.into()))?.username;
+        let identity = client.whoami().await.map_err(|error| options.explain(error.into()))?;
+        let user = identity.username.clone();
         if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
             return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
         }
@@ -85,10 +89,22 @@ impl Login {
         // because a user who only takes seats may not read the cluster.
         let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
         let ca = context.client.ca_text()?;
+        let proxy = context.client.proxy_url().map(str::to_owned);
+
+        // A restricted token cannot create another one.
+        if self.token.out.is_none()
+            && let Some(Token { expires, .. }) = own_restricted_token(&client, &identity).await
+        {
+            let token = client.bearer().map(|token| token.expose().to_owned());
+            let login =
+                Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, proxy, is_private: false };
+            announce(context, &user, store(context, login, cluster)?).await;
+            return Ok(());
+        }
+
         let made = self.token.request(context, &client).await?;
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
         let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
-        let proxy = context.client.proxy_url().map(str::to_owned);
         let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, proxy, is_private };
         // The token is printed before it is stored, so that a failure leaves the previous login as it was.
         let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
@@ -97,10 +113,8 @@ impl Login {
             return Err(new_credential::revoke_token(&client, id, failure).await);
         }
         match store(context, login, cluster) {
-            Ok((mut lines, replaced)) => {
-                lines[0].insert_str(0, &format!("signed in as {user}; "));
-                lines.iter().for_each(|line| context.out.say(line));
-                revoke_replaced(context, replaced).await;
+            Ok(stored) => {
+                announce(context, &user, stored).await;
                 Ok(())
             }
             Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
@@ -111,6 +125,21 @@ impl Login {
             }
         }
     }
+}
+
+/// Returns the token that the client uses, if it is a restricted one.
+async fn own_restricted_token(client: &Client, identity: &Identity) -> Option<Token> {
+    let id = identity.token_id?;
+    let list = Request::get(["tokens"]).query("user", &identity.username).query("all", true);
+    let tokens: Page<Token> = client.send(list).await.ok()?.read().ok()?;
+    tokens.items.into_iter().find(|token| token.id == id && token.restricted)
+}
+
+/// Prints the result of [`store`], and revokes the login that it replaced.
+async fn announce(context: &Context, user: &str, (mut lines, replaced): (Vec<String>, Option<Stored>)) {
+    lines[0].insert_str(0, &format!("signed in as {user}; "));
+    lines.iter().for_each(|line| context.out.say(line));
+    revoke_replaced(context, replaced).await;
 }
 
 /// Checks that a node responds, so that nobody types a password only to learn that the address is wrong.

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
+use quartermaster_api::api::native::trust_rule;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{
-    CheckedIdToken, GroupLink, GroupLinks, IdTokenRequest, OidcProviderKind, OidcStatus, TrustRule, TrustRules, User,
-    UserGroup,
+    CheckedIdToken, GroupLink, GroupLinks, IdTokenRequest, NewIdentity, OidcProviderKind, OidcStatus, PeopleMove,
+    TrustRule, TrustRules, User, UserGroup,
 };
 use quartermaster_client::{Client, ClientError, Request};
 use serde_json::{Value, json};
@@ -20,6 +21,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster oidc check
   quartermaster oidc check job.jwt
+  quartermaster oidc move --from-issuer https://old.example --provider corp
 
 To let jobs and people in, see `quartermaster user trust` and `quartermaster user-group link`.";
 
@@ -30,6 +32,15 @@ pub(super) enum OidcCommand {
     Check {
         /// File with a job's ID token, or - for standard input
         file: Option<PathBuf>,
+    },
+    /// Move all people of an issuer to a provider that knows them by the same subjects
+    Move {
+        /// The issuer that the people have now, as `user show` prints it
+        #[arg(long, value_name = "URL")]
+        from_issuer: String,
+        /// The new provider's name in the nodes' configuration
+        #[arg(long, value_name = "NAME")]
+        provider: String,
     },
 }
 
@@ -51,12 +62,19 @@ impl OidcCommand {
         match self {
             OidcCommand::Check { file: None } => check_nodes(context, &client).await,
             OidcCommand::Check { file: Some(file) } => check_token(context, &client, &file).await,
+            OidcCommand::Move { from_issuer, provider } => {
+                let moved = client.move_people(&PeopleMove { from_issuer, provider }).await?;
+                context
+                    .out
+                    .either(&json!(moved), || format!("people moved to {}: {}\n", plain(&moved.issuer), moved.people))
+            }
         }
     }
 }
 
 async fn check_nodes(context: &Context, client: &Client) -> Result<(), Failure> {
     let first = client.check_oidc(None).await?;
+    first.warnings.iter().for_each(|warning| warnings::warn(&plain(warning)));
     // Listing the members requires the `view` right.
     let members = client.cluster().await.map(|cluster| cluster.members).unwrap_or_default();
     let listed: Vec<String> = members.iter().map(|member| member.api.clone()).collect();
@@ -131,25 +149,45 @@ fn claim(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TrustChange {
+    Add,
+    /// Adds the rule, and marks it as broad on purpose.
+    AddBroad,
+    Remove,
+}
+
 impl Trust {
     /// Adds the rule or removes it. Without claims, removes all of the provider's rules.
-    pub(super) async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
+    pub(super) async fn run(self, context: &Context, client: &Client, change: TrustChange) -> Result<(), Failure> {
+        let add = change != TrustChange::Remove;
         let (name, count) = (self.name, self.claims.len());
         let rule = TrustRule { provider: self.provider, claims: BTreeMap::from_iter(self.claims) };
         if rule.claims.len() < count {
             return Err(Failure::usage("a claim is specified more than once").hint("add one rule for each value"));
         }
-        let User { trust: mut rules, etag, .. } = client.send(Request::get(["users", &name])).await?.read()?;
+        let User { trust: mut rules, intended_trust, etag, .. } =
+            client.send(Request::get(["users", &name])).await?.read()?;
         let before = rules.len();
         rules.retain(|other| *other != rule && (add || count > 0 || other.provider != rule.provider));
+        let intended = (change == TrustChange::AddBroad).then(|| [intended_trust, vec![rule.clone()]].concat());
         if add {
             warn_about(client, [&rule], []).await;
             rules.push(rule);
         } else if rules.len() == before {
             return Err(Failure::not_found(format!("user {} has no such trust rule", plain(&name))));
         }
-        let reply = client.send(Request::set_trust(&name, &TrustRules { rules }).if_match(etag.as_deref())).await?;
+        let reply =
+            client.send(Request::set_trust(&name, &TrustRules { rules, intended }).if_match(etag.as_deref())).await?;
         let user: User = reply.read()?;
+
+        if before > 0 && user.trust.len() > before {
+            warnings::warn(
+                "this rule widens access, because a token has to match only one rule; to require several claims, \
+                 give them all in one command, and remove the other rules with `user untrust`",
+            );
+        }
+        warn_if_broad(&user.trust, &user.intended_trust, "repeat `user trust` with --broad");
         context.out.either(&reply.json()?, || lines("trusts", &user.trust))
     }
 }
@@ -182,7 +220,56 @@ impl Link {
         }
         let reply = client.send(Request::set_links(&name, &GroupLinks { links }).if_match(etag.as_deref())).await?;
         let group: UserGroup = reply.read()?;
+        if !group.left.is_empty() {
+            let people = plain(&group.left.join(", "));
+            warnings::warn(&format!("these people leave the group until a link admits them at a sign-in: {people}"));
+        }
         context.out.either(&reply.json()?, || lines("linked to", &group.links))
+    }
+}
+
+/// The arguments of `user attach`.
+#[derive(Debug, Args)]
+pub(super) struct Attach {
+    /// User name
+    name: String,
+    /// The provider's name in the nodes' configuration
+    #[arg(long, value_name = "NAME")]
+    provider: String,
+    /// The person's `sub` claim, which a refused sign-in shows
+    #[arg(long, value_name = "SUB", allow_hyphen_values = true)]
+    subject: String,
+}
+
+impl Attach {
+    pub(super) async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        let user =
+            client.attach_identity(&self.name, &NewIdentity { provider: self.provider, subject: self.subject }).await?;
+        context.out.either(&json!(user), || sign_in_lines(&user))
+    }
+}
+
+/// Describes who can sign in as a user through a provider.
+pub(super) fn sign_in_lines(user: &User) -> String {
+    let person = user
+        .person
+        .iter()
+        .map(|person| format!("{} as {} (issuer {})", person.provider, person.subject, person.issuer));
+    lines("signs in through", &Vec::from_iter(person)) + &lines("trusts", &user.trust)
+}
+
+/// Warns about each broad rule that is not `intended`. `how_to_mark` says how to silence the warning.
+pub(super) fn warn_if_broad<'a>(
+    rules: impl IntoIterator<Item = &'a TrustRule>,
+    intended: &[TrustRule],
+    how_to_mark: &str,
+) {
+    for rule in rules.into_iter().filter(|rule| trust_rule(rule).is_broad() && !intended.contains(rule)) {
+        warnings::warn(&format!(
+            "the rule `{}` has no claim that identifies its holder, such as project_id or sub, so it may admit \
+             strangers; if that is intended, {how_to_mark}",
+            plain(&rule.to_string())
+        ));
     }
 }
 

@@ -12,6 +12,7 @@ use super::list::{self, Names};
 use super::print::{Field, Kind, Output, format_cell, grid, lines};
 use super::search::Search;
 use super::{Context, Failure, Response, labels, oidc, prompt};
+use crate::oidc::TrustChange;
 use crate::warnings;
 
 const EXAMPLES: &str = "\
@@ -24,6 +25,7 @@ Examples:
   quartermaster user create batch --role seat_holder --no-password
   quartermaster user trust batch --provider ci --claim project_id=42
   quartermaster user untrust batch --provider ci --claim project_id=42
+  quartermaster user attach jane --provider corp --subject 248289761001
   quartermaster user password jane
   quartermaster user unlock jane
   quartermaster user edit jane --disable
@@ -101,8 +103,16 @@ pub(super) enum UserCommand {
         new_password_file: Option<PathBuf>,
     },
     /// Let the jobs whose OpenID Connect ID tokens have certain claims sign in as a user
-    Trust(oidc::Trust),
-    /// Remove a trust rule, or all rules of a provider if no claim is given, and end the logins that it admitted
+    Trust {
+        #[command(flatten)]
+        rule: oidc::Trust,
+        /// Mark the rule as intended, although none of its claims identifies a project or another holder
+        #[arg(long)]
+        broad: bool,
+    },
+    /// Let a person sign in to an existing account through a provider, instead of with its password
+    Attach(oidc::Attach),
+    /// Remove a trust rule, or all rules of a provider if no claim is given, and end the logins that no other rule admits
     Untrust(oidc::Trust),
     /// Unlock a user who was locked out by failed logins, and reset their daily limits
     Unlock {
@@ -127,7 +137,7 @@ pub(super) enum UserCommand {
     Whoami,
 }
 
-const COLUMNS: [Field; 7] = [
+const COLUMNS: [Field; 8] = [
     ("NAME", pointer!(User.name), Kind::Plain),
     ("ROLES", pointer!(User.roles), Kind::Plain),
     ("GROUPS", pointer!(User.groups), Kind::Plain),
@@ -135,6 +145,7 @@ const COLUMNS: [Field; 7] = [
     ("SLAVE", pointer!(User.slave), Kind::Plain),
     ("CREATED", pointer!(User.created), Kind::Time),
     ("SOURCE", pointer!(User.source), Kind::Plain),
+    ("VOUCHED", pointer!(User.vouched), Kind::Time),
 ];
 
 const WHOAMI: [Field; 9] = [
@@ -191,19 +202,16 @@ impl UserCommand {
                 out.say(&format!("changed the password of {name}"));
                 Ok(())
             }
-            UserCommand::Trust(rule) => rule.run(context, &client, true).await,
-            UserCommand::Untrust(rule) => rule.run(context, &client, false).await,
+            UserCommand::Trust { rule, broad: false } => rule.run(context, &client, TrustChange::Add).await,
+            UserCommand::Trust { rule, broad: true } => rule.run(context, &client, TrustChange::AddBroad).await,
+            UserCommand::Attach(attach) => attach.run(context, &client).await,
+            UserCommand::Untrust(rule) => rule.run(context, &client, TrustChange::Remove).await,
             UserCommand::Unlock { name } => {
                 client.send(Request::unlock_user(&name)).await?;
                 out.say(&format!("unlocked user {name}"));
                 Ok(())
             }
-            UserCommand::Delete { name, yes } => {
-                context.client.confirm_if_signed_in(&format!("delete user {name} and their tokens?"), yes)?;
-                client.delete_user(&name).await?;
-                out.say(&format!("deleted user {name}"));
-                Ok(())
-            }
+            UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
             UserCommand::Rights { name: None } => {
                 let reply = Response::<Page<KnownRight>>::to(Request::get(["rights"]), &client).await?;
                 out.either(&reply.json, || rights_table(&reply.items))
@@ -217,13 +225,37 @@ impl UserCommand {
     }
 }
 
+async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
+    // If this fails, the deletion reports the cause. A wrong password must not count twice, though.
+    match client.send(Request::get(["users", name])).await.and_then(|reply| reply.read::<User>()) {
+        Ok(user) => warn_before_deletion(&user),
+        Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
+        Err(_) => {}
+    }
+
+    context.client.confirm_if_signed_in(&format!("delete user {name} and their tokens?"), yes)?;
+    client.delete_user(name).await?;
+    context.out.say(&format!("deleted user {name}"));
+    Ok(())
+}
+
+fn warn_before_deletion(user: &User) {
+    if !user.named_in.is_empty() {
+        let rules = format_cell(&user.named_in, Kind::Plain);
+        warnings::warn(&format!("these seat rules stay, and will apply to any new user with this name: {rules}"));
+    }
+    if user.person.is_some() && !user.disabled {
+        warnings::warn("this person gets a new account at their next sign-in, unless they are disabled first");
+    }
+}
+
 fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
     warnings::stored_literals(user.slave.iter().filter(|_| user.literal_slave));
     if out.is_csv() {
         return out.one(&user.json, &COLUMNS);
     }
-    let person = Vec::from_iter(user.person.iter().map(|person| format!("{} as {}", person.provider, person.subject)));
-    let sign_in = oidc::lines("signs in through", &person) + &oidc::lines("trusts", &user.trust);
+    oidc::warn_if_broad(&user.trust, &user.intended_trust, "repeat `user trust` with --broad");
+    let sign_in = oidc::sign_in_lines(user);
     let lock_outs: String = user.lock_outs.iter().map(lock_out).collect();
     out.either(&user.json, || lines(&user.json, &COLUMNS) + &sign_in + &lock_outs)
 }

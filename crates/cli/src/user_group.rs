@@ -31,7 +31,7 @@ pub(super) enum UserGroupCommand {
         /// Group name
         name: String,
     },
-    /// Create or replace a user group
+    /// Create or replace a user group; the people whom its links admit stay members
     #[command(visible_alias = "create")]
     Put {
         /// Group name
@@ -56,7 +56,7 @@ pub(super) enum UserGroupCommand {
     },
     /// Let the people in a group of an OpenID Connect provider sign in as members
     Link(oidc::Link),
-    /// Remove a link; the provider's people leave the group, and rejoin at their next sign-in if another link admits them
+    /// Remove a link; the people whom no other link admits leave the group
     Unlink(oidc::Link),
     /// Delete a user group, but not its members
     #[command(visible_alias = "rm", aliases = ["remove"])]

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::send::Delivered;
 use super::types::{IdTokenRequest, LoginAnswer};
-use super::{Client, ClientError, Credential, Inner, Request, Secret, check_encrypted};
+use super::{Client, ClientError, Credential, Inner, Request, SeatRequest, Secret, check_encrypted};
 
 /// Maximum size of an ID token file.
 const MAX_FILE_BYTES: usize = 60 << 10;
@@ -19,6 +19,7 @@ const MAX_FILE_BYTES: usize = 60 << 10;
 pub struct IdToken {
     source: Source,
     user: Option<String>,
+    seat_types: Vec<String>,
     /// Locked while signing in, so that concurrent requests share one login.
     login: Arc<Mutex<Option<Secret>>>,
 }
@@ -33,13 +34,13 @@ impl IdToken {
     /// Uses this token for every sign-in.
     #[must_use]
     pub fn new(token: Secret) -> IdToken {
-        IdToken { source: Source::Fixed(token), user: None, login: Arc::default() }
+        IdToken { source: Source::Fixed(token), user: None, seat_types: Vec::new(), login: Arc::default() }
     }
 
     /// Reads the token from a file for every sign-in, so that it can be rotated.
     #[must_use]
     pub fn from_file(path: impl Into<PathBuf>) -> IdToken {
-        IdToken { source: Source::File(path.into()), user: None, login: Arc::default() }
+        IdToken { source: Source::File(path.into()), user: None, seat_types: Vec::new(), login: Arc::default() }
     }
 
     /// Selects the user to sign in as, which is necessary only if several users trust the token.
@@ -69,13 +70,21 @@ impl IdToken {
         let Ok(mut login) = timeout(client.inner.timeout, self.login.lock()).await else {
             return Err(ClientError::NotServed { tried: Vec::new(), retry_after: None });
         };
-        login.take_if(|token| Some(&*token) == rejected);
-        if let Some(token) = &*login {
+        // A rejected login is kept until there is a new one, because it may still be good for its seats.
+        if let Some(token) = login.as_ref().filter(|token| Some(*token) != rejected) {
             return Ok((token.clone(), false));
         }
         let mut request = IdTokenRequest::new(self.read()?.trim());
         request.username.clone_from(&self.user);
-        let delivered = client.plain(Credential::None).deliver_as_is(Request::login_with_id_token(&request)).await;
+        request.seat_types.clone_from(&self.seat_types);
+
+        let client = client.plain(Credential::None);
+        let mut delivered = client.deliver_as_is(Request::login_with_id_token(&request)).await;
+        // Version 0.4 rejects the field.
+        if matches!(delivered, Err(ClientError::Refused { status: 400, .. })) && !request.seat_types.is_empty() {
+            request.seat_types.clear();
+            delivered = client.deliver_as_is(Request::login_with_id_token(&request)).await;
+        }
         // Whatever became of the sign-in, the caller's own request was not sent.
         let delivered = delivered.map_err(|error| match error {
             ClientError::Unknown { tried, .. } => ClientError::NotServed { tried, retry_after: None },
@@ -119,6 +128,15 @@ impl Client {
     pub fn with_id_token(self, id_token: IdToken) -> Result<Client, ClientError> {
         check_encrypted(&self.inner.nodes)?;
         Ok(self.with_inner(Inner { id_token: Some(id_token), ..Inner::clone(&self.inner) }))
+    }
+
+    /// The same client, which announces these requests when it signs in with its ID token. It can then make them even after
+    /// that login has expired, as it can repeat those that it made before.
+    #[must_use]
+    pub fn expecting_seats(self, requests: &[SeatRequest]) -> Client {
+        let seat_types = requests.iter().map(|request| request.product.clone().unwrap_or_default()).collect();
+        let id_token = self.inner.id_token.clone().map(|id_token| IdToken { seat_types, ..id_token });
+        self.with_inner(Inner { id_token, ..Inner::clone(&self.inner) })
     }
 
     /// Revokes the login that this client got for its ID token, if there is one. Seats stay checked out.

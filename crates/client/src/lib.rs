@@ -343,6 +343,13 @@ impl Client {
         Client { on_changes: Some(show), ..self.with_dry_run() }
     }
 
+    /// Returns the token that the client was configured with.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bearer(&self) -> Option<&Secret> {
+        if let Credential::Bearer(token) = &self.inner.credential { Some(token) } else { None }
+    }
+
     /// The nodes' addresses, in the configured order.
     #[must_use]
     pub fn nodes(&self) -> Vec<String> {

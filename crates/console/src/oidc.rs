@@ -17,8 +17,9 @@ use super::session::{Cookie, SESSION};
 use super::url::Url;
 use super::view::{Block, Link, Page, Section, bare_page};
 
-/// The cookie with the provider, the secret and the destination of an attempt.
-const ATTEMPT: Cookie = Cookie("qm-oidc");
+/// The cookie with the provider, the secret and the destination of the latest attempt. Nodes of version 0.4 know only
+/// this one. Each attempt also has a copy of its own, so that several tabs can sign in at the same time.
+const LATEST_ATTEMPT: Cookie = Cookie("qm-oidc");
 /// Maximum time that a person has to sign in at the provider, in seconds.
 const MAX_ATTEMPT_S: u32 = 600;
 /// Maximum length of the URL to return to, so that the cookie stays within the 4 KiB that browsers accept.
@@ -43,6 +44,11 @@ fn attempt<'a>(cx: &'a Context, provider: &str, secret: &'a str) -> Option<Attem
     Some(Attempt { provider, secret, redirect: provider.settings.redirect(&cx.own_url()) })
 }
 
+/// Returns the name of the cookie for the attempt with this `state` parameter.
+fn cookie_name(state: &str) -> String {
+    format!("qm-oidc-{}", state.chars().filter(char::is_ascii_alphanumeric).take(12).collect::<String>())
+}
+
 fn is_plain(attempt: &Attempt<'_>) -> bool {
     attempt.redirect.starts_with("http://")
 }
@@ -64,16 +70,22 @@ pub(super) async fn start(cx: &Context, head: &Head) -> Result<Response, Problem
     let attempt = attempt(cx, name, &secret).ok_or_else(Problem::no_page)?;
     let state =
         Url::page("").with("provider", name).with("secret", &secret).with("next", destination(head.param("next")));
-    let cookie = format!("{}; Max-Age={MAX_ATTEMPT_S}", ATTEMPT.set(is_plain(&attempt), &state.query()));
+    let set =
+        |cookie: Cookie<'_>| format!("{}; Max-Age={MAX_ATTEMPT_S}", cookie.set(is_plain(&attempt), &state.query()));
     Ok(match attempt.start().await {
-        Ok(location) => redirect(&location).with("set-cookie", &cookie),
+        Ok(location) => redirect(&location)
+            .with("set-cookie", &set(LATEST_ATTEMPT))
+            .with("set-cookie", &set(Cookie(&cookie_name(&attempt.state())))),
         Err(error) => failed(cx, head, error.into()),
     })
 }
 
 /// Handles the browser's return from the provider.
 pub(super) async fn callback(cx: &Context, head: &Head) -> Response {
-    let state = Url { pairs: ATTEMPT.get(head).and_then(split_query).unwrap_or_default(), ..Url::page("") };
+    let name = cookie_name(head.param("state").unwrap_or_default());
+    let cookies = [Cookie(&name), LATEST_ATTEMPT];
+    let stored = cookies.iter().find_map(|cookie| cookie.get(head));
+    let state = Url { pairs: stored.and_then(split_query).unwrap_or_default(), ..Url::page("") };
     let Some(attempt) =
         attempt(cx, state.param("provider"), state.param("secret")).filter(|one| !one.secret.is_empty())
     else {
@@ -85,7 +97,11 @@ pub(super) async fn callback(cx: &Context, head: &Head) -> Response {
             .with("set-cookie", &SESSION.set(is_plain(&attempt), &token)),
         Err(error) => failed(cx, head, error),
     };
-    response.with("set-cookie", &ATTEMPT.clear(is_plain(&attempt)))
+    if head.param("state") != Some(&attempt.state()) {
+        return response;
+    }
+    let own = cookies.iter().filter(|cookie| cookie.get(head) == stored);
+    own.fold(response, |response, cookie| response.with("set-cookie", &cookie.clear(is_plain(&attempt))))
 }
 
 async fn sign_in(cx: &Context, head: &Head, attempt: &Attempt<'_>) -> Result<String, SignInError> {

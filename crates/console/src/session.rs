@@ -207,9 +207,9 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
 /// The name of a cookie. Over HTTPS it gets the prefix `__Host-`, which browsers accept only from this exact host. Plain
 /// HTTP is served on loopback only.
 #[derive(Clone, Copy)]
-pub(super) struct Cookie(pub(super) &'static str);
+pub(super) struct Cookie<'a>(pub(super) &'a str);
 
-impl Cookie {
+impl Cookie<'_> {
     pub(super) fn get(self, head: &Head) -> Option<&str> {
         // Compare bytes, because other applications on this host may set cookies that are not ASCII.
         let named = |name: &str| {

@@ -437,7 +437,11 @@ pub const ALL: &[Metric] = &[
     scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
     scraped(TOKEN_EXPIRY, "Expiry time of an in-use, long-lived API token that expires within 30 days.", &["token"]),
     scraped(OIDC_SETTINGS, "Always 1; the label is a hash of this node's OpenID Connect settings.", &["hash"]),
-    scraped(OIDC_PROVIDER_UP, "1 if this node can read the keys of an OpenID Connect provider.", &["provider"]),
+    scraped(
+        OIDC_PROVIDER_UP,
+        "1 if this node can read the keys of an OpenID Connect provider, and its client secret was not rejected.",
+        &["provider"],
+    ),
     recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
 ];
 

@@ -18,7 +18,7 @@ fn settings(provider: &Provider) -> String {
 }
 
 /// Returns one node whose user `batch` trusts project 42 of the provider.
-fn trusting(provider: &Provider) -> Cluster {
+pub(super) fn trusting(provider: &Provider) -> Cluster {
     let mut cluster = Cluster::licensed(1);
     configure(&mut cluster, 0, &settings(provider));
     cluster.run("user create batch --role seat_holder,reporter --no-password").succeeds();
@@ -26,7 +26,7 @@ fn trusting(provider: &Provider) -> Cluster {
     cluster
 }
 
-fn log_in(cluster: &Cluster, token: &str) -> Response {
+pub(super) fn log_in(cluster: &Cluster, token: &str) -> Response {
     let body = json!({"id_token": token}).to_string();
     exchange(cluster.nodes[0].api, "POST", "/api/v1/login/oidc", "", body.as_bytes()).expect("a response")
 }
@@ -240,4 +240,39 @@ fn nodes_with_different_settings_are_found() {
     configure(&mut cluster, 1, &settings(&provider));
     assert_eq!(hash(&cluster, 0), hash(&cluster, 1));
     cluster.run("oidc check").succeeds();
+}
+
+#[test]
+fn a_broad_rule_is_refused_for_a_public_issuer_and_is_never_silent() {
+    let provider = Provider::start(Key::ec());
+    let mut cluster = trusting(&provider);
+    // With a file of keys, the node never contacts the issuer.
+    let keys = cluster.path("keys.json");
+    fs::write(&keys, json!({"keys": [provider.key.public()]}).to_string()).unwrap();
+    let public =
+        format!("[[oidc]]\nname = 'gitlab'\nissuer = 'https://gitlab.com'\naudience = 'qm'\nkeys_file = {keys:?}");
+    configure(&mut cluster, 0, &(settings(&provider) + &public));
+
+    cluster.run("user trust batch --provider gitlab --claim /ref_protected=true").fails().prints("any customer");
+    cluster
+        .run("user trust batch --provider ci --claim ref=main")
+        .succeeds()
+        .prints("widens access")
+        .prints("strangers");
+    cluster.run("status").prints("ci ref=main");
+    cluster.run("oidc check").succeeds().prints("ci ref=main");
+
+    cluster.run("user trust batch --provider ci --claim ref=main --broad").succeeds().does_not_print("warning");
+    cluster.run("user trust batch --provider gitlab --claim ref=main --broad").succeeds();
+    cluster.run("status").does_not_print("ref=main");
+
+    let file = cluster.path("cluster.toml");
+    fs::write(&file, cluster.run("config export").succeeds().stdout()).unwrap();
+    cluster.run("user untrust batch --provider gitlab").succeeds();
+    cluster.run(&format!("config apply {}", file.display())).succeeds().does_not_print("strangers");
+    let user = cluster.get(0, "/api/v1/users/batch");
+    assert_eq!(user["intended_trust"].as_array().map(Vec::len), Some(2));
+
+    let unmarked = cluster.write("PUT", "/api/v1/users/batch/trust", &json!({"rules": user["trust"], "intended": []}));
+    assert_eq!(unmarked["broad_trust"], user["intended_trust"], "existing rules can be applied again");
 }

@@ -1,7 +1,9 @@
 //! Signing in with OpenID Connect on real nodes.
 
+mod expired;
 mod jobs;
 mod people;
+mod profiles;
 mod provider;
 
 use std::fs;

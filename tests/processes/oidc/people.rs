@@ -12,14 +12,16 @@ use super::configure;
 use super::provider::{Key, Provider, base64, with};
 use crate::harness::Cluster;
 
-struct Office {
-    cluster: Cluster,
-    provider: Provider,
+pub(super) struct Office {
+    pub(super) cluster: Cluster,
+    pub(super) provider: Provider,
 }
 
 /// A browser that has been sent to the provider.
 struct Attempt {
     cookie: String,
+    /// The cookie that later attempts do not replace.
+    own_cookie: String,
     /// The parameters of the authorization request.
     asked: BTreeMap<String, String>,
 }
@@ -41,12 +43,16 @@ fn shows(response: &Response, status: u16, expected: &str) {
 impl Office {
     /// Starts nodes behind `https://qm.example`, whose user group `operators` is linked to the provider's `licensing`.
     fn new(nodes: usize) -> Office {
-        let (mut cluster, provider) = (Cluster::start(1), Provider::start(Key::ec()));
+        Office::with(nodes, Provider::start(Key::ec()), "")
+    }
+
+    pub(super) fn with(nodes: usize, provider: Provider, more_settings: &str) -> Office {
+        let mut cluster = Cluster::start(1);
         let secret = cluster.path("client.secret");
         fs::write(&secret, "s3:cr+t\n").expect("written");
         let settings = format!(
             "[[oidc]]\nname = 'corp'\nissuer = '{}'\nclient_id = 'qm'\nclient_secret_file = {secret:?}\n\
-             redirect = 'https://qm.example/ui/oidc/callback'\n",
+             redirect = 'https://qm.example/ui/oidc/callback'\n{more_settings}",
             provider.server.url
         );
         for index in 0..nodes {
@@ -80,14 +86,22 @@ impl Office {
         let user_info =
             with(json!({"sub": "7", "preferred_username": "jane", "groups": ["staff", "licensing"]}), user_info);
         self.provider.served().pages.extend([("/token", tokens), ("/me", user_info)]);
-        Attempt { cookie: cookie.to_owned(), asked }
+        let own = response
+            .head
+            .lines()
+            .find_map(|line| line.strip_prefix("set-cookie: ").filter(|line| line.starts_with("__Host-qm-oidc-")));
+        Attempt {
+            cookie: cookie.to_owned(),
+            own_cookie: own.and_then(|line| line.split(';').next()).expect("a cookie").to_owned(),
+            asked,
+        }
     }
 
     fn callback(&self, attempt: &Attempt) -> String {
         format!("/ui/oidc/callback?code=c0de&state={}&iss={}", attempt.asked["state"], self.provider.server.url)
     }
 
-    fn sign_in(&self, claims: &Value, user_info: &Value) -> Response {
+    pub(super) fn sign_in(&self, claims: &Value, user_info: &Value) -> Response {
         let attempt = self.start("/ui/", claims, user_info);
         self.get(&self.callback(&attempt), &attempt.cookie)
     }
@@ -207,4 +221,68 @@ fn config_apply_sets_rules_and_links_and_leaves_people_alone() {
     apply("[users.batch]\ntrust = []\n[user_groups.viewers]\nmembers = ['batch']\nlinks = []", "--yes").succeeds();
     assert_eq!(cluster.get(0, "/api/v1/user-groups/viewers")["members"], json!(["batch"]));
     assert_eq!(cluster.get(0, "/api/v1/users/batch")["trust"], Value::Null);
+}
+
+#[test]
+fn two_tabs_both_sign_in() {
+    let office = Office::new(1);
+    let tabs = ["/ui/pools", "/ui/seats"].map(|next| {
+        let attempt = office.start(next, &json!({}), &json!({}));
+        (next, attempt, office.provider.served().pages["/token"].clone())
+    });
+    let cookies = format!("{}; {}; {}", tabs[0].1.own_cookie, tabs[1].1.own_cookie, tabs[1].1.cookie);
+
+    for ((next, attempt, tokens), cleared) in tabs.into_iter().zip([1, 2]) {
+        office.provider.served().pages.insert("/token", tokens);
+        let response = office.get(&office.callback(&attempt), &cookies);
+        assert_eq!((response.header("location"), response.head.matches("Max-Age=0").count()), (Some(next), cleared));
+    }
+}
+
+#[test]
+fn a_rejected_secret_is_a_problem_until_it_is_replaced() {
+    let office = Office::new(1);
+    let node = &office.cluster.nodes[0];
+    office.provider.served().rejects = Some(|request| request.target == "/token");
+    assert_eq!(office.sign_in(&json!({}), &json!({})).status, 503);
+
+    office.cluster.run("oidc check").fails().prints("has expired").does_not_print("s3:cr");
+    assert_contains(&node.scrape(), "quartermaster_oidc_provider_up{provider=\"corp\"} 0");
+    assert!(node.log_text().contains("has expired") && !node.log_text().contains("s3:cr"));
+
+    fs::write(office.cluster.path("client.secret"), "renewed").unwrap();
+    office.cluster.run("oidc check").succeeds();
+}
+
+#[test]
+fn a_local_account_becomes_a_persons_who_saves_a_login() {
+    let office = Office::with(1, Provider::start(Key::ec()), "max_token_days = 7");
+    let cluster = &office.cluster;
+    cluster.run("user create jane --role viewer --no-password").succeeds();
+    shows(&office.sign_in(&json!({}), &json!({})), 403, "attach your subject");
+    cluster.run("user attach jane --provider corp --subject 7").succeeds();
+    let response = office.sign_in(&json!({}), &json!({}));
+    let login = cookie(&response, "__Host-qm").and_then(|line| line.split(['=', ';']).nth(1)).unwrap();
+    assert!(cluster.get(0, "/api/v1/users/jane")["vouched"].is_string());
+
+    let create =
+        |body: Value| cluster.nodes[0].request("POST", "/api/v1/tokens", login, body.to_string().as_bytes()).unwrap();
+    assert_contains(&create(json!({"ttl_ms": 8 * 86_400_000})).text(), "at most 7d");
+    fs::write(cluster.path("jane"), create(json!({})).json()["token"].as_str().unwrap()).unwrap();
+    let as_jane = |line: &str| cluster.anonymous(line).env("XDG_CONFIG_HOME", cluster.path("config")).run();
+    as_jane(&format!("login --addr {} --token-file jane", cluster.nodes[0].url()))
+        .succeeds()
+        .prints("signed in as jane");
+
+    // The link to `staff` did not exist when she signed in.
+    cluster.run("user-group link operators --provider corp --group staff").succeeds();
+    cluster.run("user-group unlink operators --provider corp --group licensing").succeeds().does_not_print("jane");
+    as_jane("user whoami").succeeds().prints("operators");
+    cluster.run("user-group unlink operators --provider corp --group staff --dry-run").succeeds().prints("jane");
+    cluster.run("user-group unlink operators --provider corp --group staff").succeeds();
+    as_jane("user whoami").fails();
+
+    cluster.install(&cluster.signed(&json!({"label": "seats", "seats": [{"type": "cad", "count": 1}]})));
+    cluster.run("seat rules cad --allow user:jane").succeeds();
+    cluster.run("user delete jane --yes").succeeds().prints("cad: allow");
 }

@@ -8,7 +8,7 @@ use aws_lc_rs::rsa::{KeySize, PublicKeyComponents};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quartermaster_testkit::{MockServer, Reaction, unix_seconds};
+use quartermaster_testkit::{MockRequest, MockServer, Reaction, unix_seconds};
 use serde_json::{Value, json};
 
 /// The audience of the tokens for jobs.
@@ -78,6 +78,8 @@ pub(super) struct Served {
     pub(super) pages: BTreeMap<&'static str, Value>,
     /// If true, connections are closed without a response.
     pub(super) is_down: bool,
+    /// Selects the requests that get a 401.
+    pub(super) rejects: Option<fn(&MockRequest) -> bool>,
 }
 
 pub(super) struct Provider {
@@ -90,7 +92,7 @@ impl Provider {
     pub(super) fn start(key: Key) -> Provider {
         let served = Arc::new(Mutex::new(Served::default()));
         let shared = Arc::clone(&served);
-        let server = MockServer::start(move |request| respond(&request.target, &shared));
+        let server = MockServer::start(move |request| respond(request, &shared));
 
         let url = &server.url;
         let metadata = json!({
@@ -121,12 +123,17 @@ impl Provider {
     }
 }
 
-fn respond(path: &str, served: &Mutex<Served>) -> Reaction {
+fn respond(request: &MockRequest, served: &Mutex<Served>) -> Reaction {
     let mut served = served.lock().expect("not poisoned");
     if served.is_down {
         return Reaction::Close;
     }
+    if served.rejects.is_some_and(|rejects| rejects(request)) {
+        let error = json!({"error": "invalid_client", "error_description": "the secret s3:cr+t has expired"});
+        return Reaction::respond(401, error.to_string());
+    }
 
+    let path = request.target.as_str();
     let page = if path == "/token" { served.pages.remove(path) } else { served.pages.get(path).cloned() };
     match page {
         Some(page) => Reaction::respond(200, page.to_string()),

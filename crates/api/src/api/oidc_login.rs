@@ -4,7 +4,7 @@
 //! node's log instead of the journal.
 
 use quartermaster_core::domain::account::oidc::sign_in::{Holder, SignIn};
-use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, OidcRefusal, TrustRule};
+use quartermaster_core::domain::account::oidc::{Fingerprint, Identity, OidcCommand, OidcRefusal, TrustRule};
 use quartermaster_core::domain::account::right::live_user;
 use quartermaster_core::domain::account::user::{Actor, Credential, Token, UserCommand};
 use quartermaster_core::domain::command::Command;
@@ -15,6 +15,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, View};
+use quartermaster_types::api::IdTokenRequest;
 
 use super::error::ApiError;
 use super::login::made_token;
@@ -27,6 +28,8 @@ use crate::auth::{AuthError, token};
 
 /// Maximum number of a person's groups that a log line lists.
 const MAX_LOGGED_GROUPS: usize = 20;
+/// Maximum number of a person's groups that are remembered in case they are linked later.
+const MAX_UNLINKED_GROUPS: usize = 500;
 
 /// The reason why a sign-in failed.
 #[derive(Debug)]
@@ -89,7 +92,7 @@ fn rejected(message: impl Into<String>, detail: impl Into<String>) -> SignInErro
     SignInError::Rejected { message: message.into(), detail: detail.into() }
 }
 
-fn identity(provider: &Provider, subject: &str) -> Identity {
+pub(super) fn identity(provider: &Provider, subject: &str) -> Identity {
     let settings = &provider.settings;
     Identity {
         provider: settings.name.as_str().into(),
@@ -103,21 +106,32 @@ async fn latest(cx: &Context, head: &Head) -> Result<View, SignInError> {
     if view.state.rules.has_oidc() { Ok(view) } else { Err(needs_upgrade("signing in with OpenID Connect").into()) }
 }
 
-/// Exchanges a job's ID token for a login. `user` selects among several users who trust the token.
+/// Exchanges a job's ID token for a login.
 ///
 /// # Errors
 /// Fails if the token is invalid, or if not exactly one user trusts it.
-pub async fn job(
-    cx: &Context,
-    head: &Head,
-    id_token: &str,
-    user: Option<&str>,
-) -> Result<(String, Token), SignInError> {
-    let (provider, claims) = cx.oidc.verify_job(id_token).await?;
+pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<(String, Token), SignInError> {
+    let (provider, claims) = cx.oidc.verify_job(request.id_token.0.trim()).await?;
     let view = latest(cx, head).await?;
-    let (user, rule) = trusting_user(&view.state, provider, &claims, user)?;
+    let (user, rule) = trusting_user(&view.state, provider, &claims, request.username.as_deref())?;
     let identity = identity(provider, &claims.text("sub").unwrap_or_default());
-    sign_in(cx, head, view, user, identity, Holder::Job(rule)).await
+
+    let holder = if view.state.rules.tracks_access() {
+        let claims = fingerprints(&rule.provider, &claims, &view.state.accounts.oidc.rules_of(&user));
+        Holder::DescribedJob { rule, claims, seat_types: request.seat_types.iter().map(Name::from).collect() }
+    } else {
+        Holder::Job(rule)
+    };
+    sign_in(cx, head, view, user, identity, holder).await
+}
+
+/// Returns the fingerprints of a job's claims. The list of all claims is bounded, so those that `rules` name are added.
+fn fingerprints(provider: &str, claims: &Claims, rules: &Set<TrustRule>) -> Vec<Fingerprint> {
+    let named = rules.iter().flat_map(|rule| &rule.claims).filter(|(name, value)| claims.has(name, value));
+    let all = claims.pairs().into_iter().chain(named.map(|(name, value)| (name.to_string(), value.to_string())));
+    Vec::from_iter(
+        all.map(|(name, value)| Fingerprint::of_claim(provider, &name, &value)).collect::<Set<Fingerprint>>(),
+    )
 }
 
 /// Returns the user that a job with these claims signs in as, and the rule that admits it.
@@ -137,7 +151,7 @@ pub fn trusting_user(
         let rules = users.flat_map(|(user, rules)| rules.iter().map(move |rule| (user, rule)));
         rules.filter(|(_, rule)| rule.provider == *provider)
     };
-    let is_met = |(name, value): &(&Name, &Name)| claims.text(name).is_some_and(|found| found == value.as_str());
+    let is_met = |(name, value): &(&Name, &Name)| claims.has(name, value);
     let mut matching = rules()
         .filter(|(user, rule)| rule.claims.iter().all(|claim| is_met(&claim)) && live_user(state, user).is_some());
     let subject = quoted(&claims.text("sub").unwrap_or_default());
@@ -154,7 +168,8 @@ pub fn trusting_user(
         None => format!("no rule names provider {provider}"),
         Some((user, None)) => format!("user {user} does, but is disabled or not covered by a license"),
         Some((user, Some((name, value)))) => {
-            let found = claims.text(name).map_or_else(|| "no such value".to_owned(), |found| quoted(&found));
+            let found = claims.list(name);
+            let found = if found.is_empty() { "no such value".to_owned() } else { quoted(&found.join(", ")) };
             format!("the nearest rule, of user {user}, requires {name}={value:?}, but the token has {found}")
         }
     };
@@ -180,8 +195,12 @@ pub async fn person(
     };
     let links = oidc.links.values().flatten().filter(|link| link.provider == identity.provider);
     let linked: Set<Name> = links.map(|link| link.group.clone()).collect();
-    let groups =
-        person.groups.iter().flatten().filter(|group| linked.contains(group.as_str())).map(Name::from).collect();
+    let (mut groups, unlinked): (Vec<Name>, Vec<Name>) =
+        person.groups.iter().flatten().map(Name::from).partition(|group| linked.contains(group));
+    if view.state.rules.tracks_access() {
+        groups.extend(unlinked.into_iter().take(MAX_UNLINKED_GROUPS));
+    }
+
     match sign_in(cx, head, view, user.clone(), identity, Holder::Person(groups)).await {
         Err(SignInError::Api(ApiError::Refused(refusal @ Refusal::Oidc(OidcRefusal::NoLinkedGroup)))) => {
             let (user, claim) = (quoted(&user), provider.settings.groups_claim());
@@ -194,6 +213,14 @@ pub async fn person(
                 }
             };
             Err(rejected(refusal_messages::refusal(&refusal).message, detail))
+        }
+        Err(SignInError::Api(ApiError::Refused(
+            refusal @ Refusal::Oidc(OidcRefusal::NameInUse { .. } | OidcRefusal::Banned),
+        ))) => {
+            let cause = refusal_messages::refusal(&refusal).message;
+            let subject = quoted(&person.subject);
+            let message = format!("{cause}; an administrator can attach your subject {subject} to an account");
+            Err(rejected(message, "see `user attach`, or `oidc move` if the provider's issuer has changed"))
         }
         other => other,
     }

@@ -245,7 +245,7 @@ async fn admit(
 ) -> Result<Caller, AuthError> {
     let queue = if shedding::is_for_agents(route) { PasswordQueue::Agents } else { PasswordQueue::General };
     let caller = cx.access.authenticate_in(queue, credentials, &view.state, head.peer).await?;
-    if caller.closing && route.needs != Needs::Job {
+    if (caller.closing && route.needs != Needs::Job) || (caller.is_lapsed && !route.is_for_lapsed) {
         return Err(AuthError::Wrong);
     }
     if let Needs::Right(right) = route.needs

@@ -58,6 +58,8 @@ pub struct Route {
     /// True if the owners of pools may call the route without its right. The handler must then limit its response to
     /// their pools.
     pub is_for_owners: bool,
+    /// True if a token that is now good only for its seats may call the route.
+    pub is_for_lapsed: bool,
     /// The supported query parameters.
     pub query: &'static [&'static str],
     /// The vendor's name for the required permission.
@@ -144,6 +146,7 @@ impl Route {
             is_versioned: false,
             is_read_only: false,
             is_for_owners: false,
+            is_for_lapsed: false,
             query: &[],
             permission: "",
             docs,
@@ -152,6 +155,10 @@ impl Route {
 
     pub(super) const fn quick(self) -> Route {
         Route { is_quick: true, ..self }
+    }
+
+    pub(super) const fn for_lapsed(self) -> Route {
+        Route { is_for_lapsed: true, ..self }
     }
 
     pub(super) const fn long(self) -> Route {

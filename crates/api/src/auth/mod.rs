@@ -21,7 +21,7 @@ use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use quartermaster_core::domain::account;
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, User, UserCommand};
-use quartermaster_core::domain::account::{right, seat_token};
+use quartermaster_core::domain::account::{derived, right, seat_token};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::job;
 use quartermaster_core::domain::name::{Name, Set, SlaveId, is_name, sha256};
@@ -83,6 +83,8 @@ pub struct Caller {
     pub slave: Option<SlaveId>,
     /// True if the token belongs to a closing session. Such a caller may only query the status of its jobs.
     pub closing: bool,
+    /// True if the token has outlived its source, and is good only for its seats.
+    pub is_lapsed: bool,
 }
 
 impl Caller {
@@ -371,7 +373,7 @@ fn unlocked(state: &State, user: &str) -> Option<u64> {
 fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
     let account = live_user(state, user)?;
     let actor = Actor { user: user.into(), credential: Credential::Password { version: account.password_version } };
-    Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false })
+    Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false, is_lapsed: false })
 }
 
 fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::PendingUses) -> Result<Caller, AuthError> {
@@ -384,7 +386,8 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only a log entry
     // can end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
-    if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
+    let has_expired = !has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)));
+    if !token.is_alive(state) || (has_expired && !state.accounts.derived.survives_expiry(token.id)) {
         return Err(if token.kind == TokenKind::Seat {
             AuthError::Wrong
         } else {
@@ -399,7 +402,11 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     if seat.is_some() {
         rights = seat_token::WITHHELD.iter().fold(rights, |rights, withheld| rights.without(withheld));
     }
-    Ok(Caller { actor, rights, slave: account.slave.clone(), closing })
+    let is_lapsed = has_expired || derived::is_lapsed(state, token);
+    if is_lapsed {
+        rights = rights.intersection(Set::unit(Right::TakeSeats));
+    }
+    Ok(Caller { actor, rights, slave: account.slave.clone(), closing, is_lapsed })
 }
 
 /// Returns the account if it may log in. A disabled account is treated like a missing one.

@@ -67,7 +67,7 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
     for (name, user) in all(&wanted.users) {
         let before = get(&found.users, name);
         // Trust rules have a step of their own.
-        let user = &User { trust: None, ..user.clone() };
+        let user = &User { trust: None, intended_trust: None, ..user.clone() };
         let created = User { disabled: Some(false), ..user.clone() };
         steps.extend(before.is_none().then(|| create_user(name, user, passwords.get(name))).flatten());
         let before = before.cloned().unwrap_or(created);

@@ -153,8 +153,10 @@ impl Current {
             let (roles, slave) = (Some(Names::from_iter(user.roles)), Some(user.slave.unwrap_or_default()));
             let (disabled, source) = (Some(user.disabled), Some(user.source.unwrap_or_default()));
             let trust = has_oidc.then(|| BTreeSet::from_iter(user.trust));
+            let intended_trust = Some(BTreeSet::from_iter(user.intended_trust)).filter(|rules| !rules.is_empty());
             self.people.extend(user.person.map(|person| (user.name.clone(), person)));
-            users.insert(user.name, User { roles, disabled, slave, source, trust, password_file: None });
+            users
+                .insert(user.name, User { roles, disabled, slave, source, trust, intended_trust, password_file: None });
         }
         (self.config.roles, self.config.user_groups, self.config.users) = (Some(roles), Some(groups), Some(users));
         Ok(())

@@ -55,6 +55,8 @@ pub(super) struct User {
     pub(super) source: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) trust: Option<BTreeSet<TrustRule>>,
+    /// Those of the trust rules that are broad on purpose.
+    pub(super) intended_trust: Option<BTreeSet<TrustRule>>,
     /// Only read when the user is created.
     #[serde(skip_serializing)]
     pub(super) password_file: Option<PathBuf>,

@@ -74,12 +74,35 @@ pub(super) fn events(found: &Current) -> impl Iterator<Item = OidcEvent> {
 pub(super) fn add_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), Fault> {
     let (wanted, found) = (goal.wanted, &goal.found.config);
     for (name, user) in all(&wanted.users) {
-        let before = get(&found.users, name).and_then(|user| user.trust.clone()).unwrap_or_default();
-        let Some(after) = user.trust.as_ref().filter(|after| **after != before) else { continue };
+        let current = get(&found.users, name);
+        let before = current.and_then(|user| user.trust.clone()).unwrap_or_default();
+        let marked = current.and_then(|user| user.intended_trust.clone()).unwrap_or_default();
+        let after = user.trust.as_ref().unwrap_or(&before);
+        let intended = user.intended_trust.clone().unwrap_or_else(|| &marked & after);
+        if !intended.is_subset(after) {
+            return Err(fault(&["users", name, "intended_trust"], "each of these rules must also be listed in trust"));
+        }
+        crate::oidc::warn_if_broad(
+            user.trust.iter().flatten(),
+            &Vec::from_iter(intended.clone()),
+            "also list it in intended_trust",
+        );
+        if *after == before && (intended == marked || !goal.found.rules.tracks_access()) {
+            continue;
+        }
+
         let (at, rules) = (["users", name, "trust"], Vec::from_iter(after.iter().map(trust_rule)));
         rules.iter().try_for_each(|rule| rule.check()).map_err(refused(&at))?;
-        let [old, new] = [&before, after].map(|rules| User { trust: Some(rules.clone()), ..User::default() });
-        let request = || Request::set_trust(name, &TrustRules { rules: Vec::from_iter(after.clone()) });
+        let [old, new] = [(&before, marked), (after, intended)].map(|(rules, marks)| User {
+            trust: Some(rules.clone()),
+            intended_trust: Some(marks),
+            ..User::default()
+        });
+        let body = TrustRules {
+            rules: Vec::from_iter(after.clone()),
+            intended: user.intended_trust.clone().map(Vec::from_iter),
+        };
+        let request = || Request::set_trust(name, &body);
         let step = Step::towards((Kind::Users, name), (Some(&old), &new), request);
         add(goal, &at, steps, step, OidcCommand::SetTrust { user: Name::from(name), rules }, effect(&before, after))?;
     }

@@ -58,7 +58,8 @@ pub(crate) struct Take {
 impl Take {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         self.token_out.as_deref().filter(|_| !context.client.is_dry_run()).map(check_writable).transpose()?;
-        let mut client = context.client.connect()?;
+        let request = self.options.request(self.name.clone());
+        let mut client = context.client.connect()?.expecting_seats(std::slice::from_ref(&request));
         let mut signals = Signals::new(&TERMINATING)?;
         let mut signal = None;
         if self.options.wait.is_some() {
@@ -72,7 +73,6 @@ impl Take {
                 signal = signals.next() => return Err(ended_by(signal)),
             }
         }
-        let request = self.options.request(self.name.clone());
         let spinner = print::spinner("waiting for a seat");
         let cancel = async { signal = Some(signals.next().await) };
         let progress = |text: &str| spinner.set_message(print::plain(text));

@@ -9,11 +9,11 @@ use bytes::Bytes;
 
 use crate::types::{
     BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GrantRequest, Group, GroupLinks,
-    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedSlaves, NewChoice, NewKey,
-    NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket, NewToken, NewUser, NewUserGroup, Pool,
-    PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
-    SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup,
-    UserGroupChanges,
+    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewChoice,
+    NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket, NewToken, NewUser,
+    NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer,
+    SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, TrustRules, User,
+    UserChanges, UserGroup, UserGroupChanges,
 };
 use crate::{Client, ClientError, Request};
 
@@ -91,6 +91,16 @@ writes! {
     /// Replaces the rules by which jobs sign in as a user.
     fn set_trust(user: &str, rules: &TrustRules) -> User {
         Request::put(["users", user, "trust"]).json(rules)
+    }
+
+    /// Lets a person sign in to an existing account through a provider. Requires version 0.5.
+    fn attach_identity(user: &str, identity: &NewIdentity) -> User {
+        Request::put(["users", user, "identity"]).json(identity)
+    }
+
+    /// Moves all people of an issuer to another provider. Requires version 0.5.
+    fn move_people(request: &PeopleMove) -> MovedPeople {
+        Request::post(["oidc", "move"]).json(request)
     }
 
     /// Replaces the groups of providers whose people join a user group.

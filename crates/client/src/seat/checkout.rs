@@ -241,6 +241,9 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         let started = Instant::now();
         loop {
             let page = self.client.send(list.clone()).await.and_then(|reply| reply.read::<Page<Seat>>());
+            if page.as_ref().is_err_and(|error| !is_unserved(error)) {
+                return sleep(jittered(backoff)).await;
+            }
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
                 return sleep(pause).await;
             }

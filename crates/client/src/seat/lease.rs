@@ -241,6 +241,8 @@ impl Lease {
                 }
                 Err(SeatError::Client(error)) if is_unserved(&error) => sleep(PAUSE).await,
                 Err(SeatError::Unlicensed(error)) => return Err(LossReason::Unlicensed(error)),
+                Err(error) if error.is_temporary() => return Err(LossReason::Expired),
+                Err(SeatError::Client(error)) => return Err(LossReason::NotReplaced(error)),
                 Err(_) => return Err(LossReason::Expired),
             }
         }

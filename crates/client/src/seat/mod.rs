@@ -129,6 +129,8 @@ pub enum LossReason {
     Expired,
     /// The last valid proof expired. The error says why there is no newer one.
     Unlicensed(ProofError),
+    /// The lease expired, and the request for another seat failed for a reason other than a lack of seats.
+    NotReplaced(ClientError),
 }
 
 /// The loss of a seat. The work that uses the seat must stop.
@@ -147,6 +149,9 @@ impl fmt::Display for Loss {
             LossReason::NotRenewed => "the seat is lost: no node renewed it in time",
             LossReason::Released => "the seat is lost: it was released, or its user is no longer allowed to hold it",
             LossReason::Expired => "the seat is lost: its lease expired, and no other seat is free",
+            LossReason::NotReplaced(error) => {
+                return write!(f, "the seat is lost: its lease expired, and it cannot be replaced: {error}");
+            }
             LossReason::Unlicensed(error) => return write!(f, "the seat is lost: {error}"),
         })
     }

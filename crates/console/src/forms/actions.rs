@@ -349,6 +349,8 @@ const CLUSTER: &[Action] = &[
     },
 ];
 
+const PROVIDER: Field = field("provider", "Provider", Kind::Name, "Its name in the nodes' configuration.");
+
 const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
@@ -377,7 +379,8 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: USER,
-        effect: "The account is deleted, and its tokens are revoked. Its actions remain in the journal.",
+        effect: "The account is deleted, and its tokens are revoked. Its actions remain in the journal. A person who is not \
+            disabled gets a new account at their next sign-in.",
         confirm: Confirm::Name,
         ..action("delete-user", "Delete user", "Delete", "deleteUser")
     },
@@ -424,7 +427,7 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
-        effect: "Members have the group's roles in addition to their own.",
+        effect: "Members have the group's roles in addition to their own. People whom a link admits stay members.",
         confirm: Confirm::Preview,
         ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
     },
@@ -433,6 +436,60 @@ const PEOPLE: &[Action] = &[
         effect: "The members keep their accounts but lose the group's roles.",
         confirm: Confirm::Name,
         ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
+    },
+    Action {
+        subject: USER,
+        fields: &[
+            field(
+                name!(User.trust),
+                "Rules",
+                Kind::TrustRules,
+                "One on each line, such as gitlab: project_id=42 ref=main",
+            ),
+            field(
+                name!(User.intended_trust),
+                "Broad on purpose",
+                Kind::TrustRules,
+                "Repeat a rule here if it is meant to admit jobs without identifying their project.",
+            ),
+        ],
+        effect: "A job can sign in as this user if its ID token has all claims of one line. Each further line widens access.",
+        confirm: Confirm::Preview,
+        body: |_, fields| {
+            serde_json::json!({"rules": fields["trust"], "intended": fields["intended_trust"]}).to_string()
+        },
+        then: Then::Page("user"),
+        ..action("edit-trust", "Edit trust rules", "Trust rules", "setTrust")
+    },
+    Action {
+        subject: Subject::Item("user-groups", name!(UserGroup.name)),
+        fields: &[field(
+            name!(UserGroup.links),
+            "Links",
+            Kind::GroupLinks,
+            "One on each line, such as corp: engineers",
+        )],
+        effect: "The people in these groups of a provider can sign in as members. Those who lose their last link also lose \
+            their tokens and seats.",
+        confirm: Confirm::Preview,
+        ..action("edit-links", "Edit links", "Links", "setLinks")
+    },
+    Action {
+        subject: USER,
+        fields: &[
+            PROVIDER,
+            field("subject", "Subject", Kind::Name, "The person's sub claim, which a refused sign-in shows."),
+        ],
+        effect: "This person takes over the account, with its roles and seats. Its password stops working, and its API \
+            tokens expire within 30 days.",
+        confirm: Confirm::Name,
+        then: Then::Page("user"),
+        ..action("attach-identity", "Attach identity", "Attach identity", "attachIdentity")
+    },
+    Action {
+        fields: &[field("from_issuer", "Old issuer", Kind::Name, "As shown on a person's page."), PROVIDER],
+        effect: "Each account goes to whoever has its subject at this provider. Use this only if the subjects are unchanged.",
+        ..action("move-people", "Move people to a new issuer", "Move people", "movePeople")
     },
 ];
 

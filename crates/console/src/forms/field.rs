@@ -8,7 +8,7 @@ use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Values, slaves};
+use super::{Values, grants, slaves};
 use crate::api::{Problem, Result, plain};
 use crate::url::Url;
 use crate::view::{Choice, Control, Input, glossary};
@@ -62,6 +62,10 @@ pub(super) enum Kind {
     Roles,
     /// Any of the rights.
     Rights,
+    /// A trust rule on each line.
+    TrustRules,
+    /// A group link on each line.
+    GroupLinks,
 }
 
 pub(super) const fn field(name: &'static str, label: &'static str, kind: Kind, hint: &'static str) -> Field {
@@ -81,6 +85,9 @@ impl Field {
             (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
             (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
             (Kind::Flag, ..) if *value == false => String::new(),
+            (Kind::TrustRules | Kind::GroupLinks, _, Some(all)) => {
+                all.iter().map(grants::line).collect::<Vec<_>>().join("\n")
+            }
             (_, _, Some(names)) => names.iter().map(plain).collect::<Vec<_>>().join("\n"),
             _ => plain(value),
         }
@@ -122,6 +129,8 @@ impl Field {
                 Err(format!("the unit is missing; write {0}s, {0}m, {0}h or {0}d", truncate(text)))
             }
             Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
+            Kind::TrustRules => grants::rules(text),
+            Kind::GroupLinks => grants::links(text),
             Kind::Flag => Ok((text == "true").into()),
         };
         parsed.map_err(|why| Problem::bad_input(format!("{}: {why}", self.label)))
@@ -143,7 +152,16 @@ impl Field {
 
     /// Returns true if its text is a set of lines.
     pub(super) const fn is_list(&self) -> bool {
-        matches!(self.kind, Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::Roles | Kind::Rights)
+        matches!(
+            self.kind,
+            Kind::Names
+                | Kind::NamesOrNull
+                | Kind::Slaves
+                | Kind::Roles
+                | Kind::Rights
+                | Kind::TrustRules
+                | Kind::GroupLinks
+        )
     }
 
     /// Returns the field's inputs with their current values. Passwords and private keys are never sent back to the browser.
@@ -166,7 +184,9 @@ impl Field {
                     secret(REPEATED, "Confirm password"),
                 ];
             }
-            Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves => Control::Lines,
+            Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::TrustRules | Kind::GroupLinks => {
+                Control::Lines
+            }
             Kind::PoolSlaves => slaves::picker(visit).await,
             Kind::Pool => pool_control(visit, false).await,
             Kind::Date => Control::Line("date"),

@@ -5,6 +5,7 @@ mod actions;
 mod draft;
 mod edits;
 mod field;
+mod grants;
 mod preview;
 mod slaves;
 mod subject;

@@ -1,13 +1,15 @@
 //! Previews an action with the API's dry run and a replay of recent days.
 
+use quartermaster_api::api::response::Response;
 use quartermaster_api::fields::name;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay};
+use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay, User, UserGroup};
 use serde_json::Value;
 
 use super::action::Action;
 use crate::api::{Call, Result, body};
 use crate::screens::licenses;
+use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Section, Table, Tone, sentence, words};
 use crate::visit::Visit;
 
@@ -25,7 +27,29 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     let all = body::<DryRunChanges>(&response).ok().filter(|all| action.replays || !all.changes.is_empty());
     let changes = all.map(|all| changes(visit, &all));
     let replay = body(&response).ok().map(|DryRunReplay { replay }| replayed(visit, &replay));
-    Ok([license, changes, replay].into_iter().flatten().collect())
+    let access = access_warnings(action, visit, &response).await;
+    Ok([license, changes, replay, access].into_iter().flatten().collect())
+}
+
+/// Returns the effects of an account change that its form does not show.
+async fn access_warnings(action: &Action, visit: &Visit, response: &Response) -> Option<Section> {
+    let (effect, names) = match action.operation {
+        "setTrust" => {
+            let rules = body::<User>(response).ok()?.broad_trust;
+            (
+                "These rules do not identify a project, so they may admit strangers",
+                rules.iter().map(ToString::to_string).collect(),
+            )
+        }
+        "setLinks" => ("These people leave the group", body::<UserGroup>(response).ok()?.left),
+        "deleteUser" => {
+            let user: User = visit.api.get(Url::api("users").join(visit.param("name"))).await.ok()?;
+            ("These seat rules stay, and will apply to any new user with this name", user.named_in)
+        }
+        _ => return None,
+    };
+    let notice = Notice::new(Tone::Warning, format!("{effect}: {}", names.join("; ")));
+    (!names.is_empty()).then(|| Section::new("Effects on access").block(Block::Notice(notice)))
 }
 
 /// Returns warnings about irreversible effects of a settings change that its values do not reveal.

@@ -41,7 +41,10 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
 
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
     if visit.identity.provider.is_some() {
-        return Some(Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days."));
+        return Some(
+            Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days.")
+                .more("To use one on the command line, run quartermaster login --token-file FILE."),
+        );
     }
     (!visit.rules.has_restricted_tokens()).then(|| {
         Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")

@@ -42,7 +42,7 @@ async fn groups(visit: &Visit) -> Section {
     let empty = "No groups yet. A group gives roles and reserved seats to several users at once.";
     let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
     let row = |group: &UserGroup| {
-        let actions = visit.actions(&["edit-user-group", "delete-user-group"], &group.name);
+        let actions = visit.actions(&["edit-user-group", "edit-links", "delete-user-group"], &group.name);
         vec![
             Cell::text(&group.name).note(if group.links.is_empty() {
                 String::new()
@@ -68,9 +68,13 @@ async fn providers(visit: &Visit) -> Option<Section> {
         vec![Cell::text(&provider.name), Cell::text(provider.kind.as_str()), Cell::text(&provider.issuer), state]
     };
     let table = Table::new(&["Provider", "For", "Issuer", "State"], status.providers.iter().map(row));
-    let problems = status.problems.iter().map(|problem| Block::text(sentence(problem)));
-    (!status.providers.is_empty() || !status.problems.is_empty())
-        .then(|| Section::new("OpenID Connect providers").block(Block::Table(table)).blocks(problems))
+    let problems = status.problems.iter().chain(&status.warnings).map(|problem| Block::text(sentence(problem)));
+    (!status.providers.is_empty() || !status.problems.is_empty()).then(|| {
+        Section::new("OpenID Connect providers")
+            .block(Block::Table(table))
+            .blocks(problems)
+            .links(visit.actions(&["move-people"], ""))
+    })
 }
 
 fn provider_note(user: &User) -> String {
@@ -82,15 +86,22 @@ fn provider_note(user: &User) -> String {
 }
 
 /// Shows who can sign in as a user with OpenID Connect.
-fn sign_in(user: &User) -> Option<Section> {
+fn sign_in(visit: &Visit, user: &User) -> Option<Section> {
     if let Some(person) = &user.person {
-        let facts = [("Provider", &person.provider), ("Issuer", &person.issuer), ("Subject", &person.subject)];
-        return Some(
-            Section::new("Identity").block(Block::facts(facts.map(|(label, text)| (label, Cell::text(text))))),
-        );
+        let facts = [
+            ("Provider", Cell::text(&person.provider)),
+            ("Issuer", Cell::text(&person.issuer)),
+            ("Subject", Cell::text(&person.subject)),
+            ("Last vouched for", user.vouched.map_or(Cell::text("unknown"), |at| visit.clock.time(at))),
+        ];
+        return Some(Section::new("Identity").block(Block::facts(facts)));
     }
     let rules = user.trust.iter().map(|rule| {
-        vec![Cell::text(&rule.provider), Cell::names(rule.claims.iter().map(|(name, value)| format!("{name}={value}")))]
+        let warning = if user.broad_trust.contains(rule) { "May admit strangers" } else { "" };
+        vec![
+            Cell::text(&rule.provider).note(warning),
+            Cell::names(rule.claims.iter().map(|(name, value)| format!("{name}={value}"))),
+        ]
     });
     let table = Block::Table(Table::new(&["Provider", "Required claims"], rules));
     (!user.trust.is_empty()).then(|| Section::new("Trusted ID tokens").block(table))
@@ -167,9 +178,9 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
     });
     let actions: &[&str] = if user.person.is_some() {
-        &["edit-user", "delete-user"]
+        &["edit-user", "attach-identity", "delete-user"]
     } else {
-        &["edit-user", "set-password", "delete-user"]
+        &["edit-user", "set-password", "edit-trust", "attach-identity", "delete-user"]
     };
     Ok(Page::new("people", name)
         .links(visit.history(name))
@@ -177,7 +188,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         .section(lock_outs)
         .section(Section::new("Account").half().block(Block::facts(facts)))
         .section(Section::new("Equivalent vendor permissions").half().block(products))
-        .section(sign_in(&user))
+        .section(sign_in(visit, &user))
         .section(tokens(visit, name).await))
 }
 

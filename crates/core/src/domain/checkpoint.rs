@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::account::derived;
 use super::account::license::{self, AccountLicense};
 use super::account::locks::Begun;
 use super::account::oidc::OidcEvent;
@@ -136,6 +137,8 @@ enum Chunk {
     BoundTypes(Vec<(Name, BoundType)>),
     /// Seat types that were unbound recently (since rules version 8).
     UnboundTypes(Vec<Name>),
+    /// Job logins, and the sources of seat tokens (since rules version 9).
+    Derived(Vec<derived::Entry>),
 }
 
 /// Seat data without the large collections.
@@ -261,7 +264,8 @@ fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
     let logins = accounts.expired_logins.by_time().iter().copied();
     let oidc = chunked(accounts.oidc.events(), |part| Chunk::Oidc(part.collect()));
-    used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect()))).chain(oidc)
+    let derived = chunked(accounts.derived.entries(), |part| Chunk::Derived(part.collect()));
+    used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect()))).chain(oidc).chain(derived)
 }
 
 /// Returns the chunks for account limits, source bindings and pool owners. There are none before rules version 8.
@@ -409,6 +413,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
         Chunk::Oidc(events) => events.iter().for_each(|event| state.accounts.oidc.apply(event)),
+        Chunk::Derived(entries) => entries.into_iter().for_each(|entry| state.accounts.derived.load(entry)),
         Chunk::FairUse(entries) => entries.into_iter().for_each(|entry| state.fair_use.load(entry)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
@@ -507,6 +512,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::FairUse(_)
         | Chunk::UserSources(_)
         | Chunk::Oidc(_)
+        | Chunk::Derived(_)
         | Chunk::Silent(_) => {}
     }
 }

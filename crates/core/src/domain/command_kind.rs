@@ -158,6 +158,10 @@ pub enum CommandKind {
     BindSeats,
     /// [`SeatCommand::Unbind`]
     UnbindSeats,
+    /// An identity was attached to an account.
+    AttachIdentity,
+    /// People were moved to another issuer.
+    MovePeople,
 }
 
 /// The hash chain that a record belongs to.
@@ -231,6 +235,8 @@ impl CommandKind {
             CommandKind::RecordTokenUse => "record_token_use",
             CommandKind::SetTrust => "set_trust",
             CommandKind::SetLinks => "set_links",
+            CommandKind::AttachIdentity => "attach_identity",
+            CommandKind::MovePeople => "move_people",
             CommandKind::SignIn => "sign_in",
             CommandKind::LockOut => "lock_out",
             CommandKind::CreateTicket => "create_ticket",

@@ -30,7 +30,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
-        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) => 1,
+        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) | Event::Oidc(_) => 1,
         _other => 0,
     };
     events.iter().map(cost_of).sum()
@@ -87,12 +87,9 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
 
 /// Returns events for at most `budget` expired tokens, lockouts and tickets.
 fn ended(state: &State, at: Moment, budget: usize) -> Vec<Event> {
-    let mut events = Vec::new();
     let ids: Vec<u64> = state.accounts.tokens.due(at).take(budget).collect();
     let budget = budget - ids.len();
-    if !ids.is_empty() {
-        events.push(Event::TokensEnded { ids });
-    }
+    let mut events = super::account::derived::expire(state, ids, at);
     let locks: Vec<_> = state.accounts.locks.due(at).take(budget).collect();
     let budget = budget - locks.len();
     if !locks.is_empty() {

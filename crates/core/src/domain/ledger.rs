@@ -259,6 +259,7 @@ impl Ledger {
             seat::history::count_refusals(state, record.kind, refusal, 1);
         }
         let reported = fair_use::reports::count(state, record, reports, slaves);
+        super::account::derived::track(state, record);
         fair_use::count(state, record, bytes.len() as u64, reported);
         deduplication::remember(state, record);
         deduplication::trim(state);

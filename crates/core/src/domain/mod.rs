@@ -155,7 +155,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
         Event::UserPut { name, user } => account::user_put(state, name, user),
         Event::UserBound { name, source } => account::binding::bound(state, name, source.as_ref()),
-        Event::Oidc(event) => state.accounts.oidc.apply(event),
+        Event::Oidc(event) => account::oidc::evolve(state, event),
         Event::UserDeleted { name } => account::user_deleted(state, name),
         Event::RolePut { name, rights, builtin } => account::role_put(state, name, rights, *builtin),
         Event::RoleDeleted { name } => drop(state.accounts.roles.remove(name)),

@@ -53,10 +53,26 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
 /// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
 pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal> {
     check_name(what, name)?;
+    if rules.refuses_invisible_names() && what == "user" && has_invisible_characters(name) {
+        return Err(Refusal::BadName { what: what.into(), name: shortened(&name.escape_default().to_string()) });
+    }
     if !rules.has_strict_names() || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
         return Ok(());
     }
     Err(Refusal::BadName { what: what.into(), name: shortened(name) })
+}
+
+/// Returns true if a name has one of Unicode's default ignorable code points, and so can look like another name.
+fn has_invisible_characters(name: &str) -> bool {
+    // Persian and the Indic scripts need the two joiners.
+    let needs_joiners = name.chars().any(|letter| matches!(u32::from(letter), 0x620..=0xDFF));
+    name.chars().any(|letter| match u32::from(letter) {
+        0x200C | 0x200D => !needs_joiners,
+        0xAD | 0x34F | 0x61C | 0x115F | 0x1160 | 0x17B4 | 0x17B5 | 0x180B..=0x180F | 0x200B | 0x200E | 0x200F => true,
+        0x202A..=0x202E | 0x2060..=0x206F | 0x3164 | 0xFE00..=0xFE0F | 0xFEFF | 0xFFA0 | 0xFFF0..=0xFFF8 => true,
+        0x1BCA0..=0x1BCA3 | 0x1D173..=0x1D17A | 0xE0000..=0xE0FFF => true,
+        _ => false,
+    })
 }
 
 /// Returns true if a name has no whitespace around it, and is not `.` or `..`.

@@ -179,6 +179,8 @@ fn user(command: &UserCommand) -> RefusedRequest {
         | UserCommand::DeleteUserGroup { name }
         | UserCommand::UnlockUser { name }
         | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. } | OidcCommand::SetLinks { group: name, .. })
+        | UserCommand::Oidc(OidcCommand::SetMarkedTrust { user: name, .. } | OidcCommand::Attach { user: name, .. })
+        | UserCommand::Oidc(OidcCommand::MovePeople { provider: name, .. })
         | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
         UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
         UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),

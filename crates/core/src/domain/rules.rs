@@ -156,5 +156,12 @@ predicates! {
         requires_history_summaries,
         /// One account can have enough seats and queue entries for a large job array.
         allows_job_arrays,
+        /// The state records what admitted a person or a job, and which token a seat's token came from.
+        tracks_access,
+        /// A full administrator who needs no provider must remain, deletion lifts no ban, and disabling needs no more
+        /// rights than deleting.
+        guards_accounts,
+        /// New user names cannot contain invisible characters.
+        refuses_invisible_names,
     }
 }

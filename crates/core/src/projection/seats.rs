@@ -120,3 +120,23 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
         Some((day, statistics?))
     })
 }
+
+/// Returns the seat type and the kind of each rule or reservation that names a user or group.
+#[must_use]
+pub fn mentions<'a>(state: &'a State, principal: &Principal) -> Vec<(&'a Name, &'static str)> {
+    let mut found = Vec::new();
+    for (seat_type, rules) in &state.seats.rules {
+        let lists = [
+            ("allow", rules.allow.as_ref().is_some_and(|allow| allow.contains(principal))),
+            ("deny", rules.deny.contains(principal)),
+            ("priority", rules.priorities.contains_key(principal)),
+        ];
+        found.extend(lists.into_iter().filter(|(_, is_named)| *is_named).map(|(kind, _)| (seat_type, kind)));
+    }
+    for ((seat_type, holder), reservation) in &state.seats.reservations {
+        if holder == principal && reservation.seats > 0 {
+            found.push((seat_type, "reservation"));
+        }
+    }
+    found
+}

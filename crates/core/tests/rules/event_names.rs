@@ -80,6 +80,12 @@ const fn oidc_name(event: &OidcEvent) -> &'static str {
         OidcEvent::LinksSet { .. } => "LinksSet",
         OidcEvent::PersonSet { .. } => "PersonSet",
         OidcEvent::SignedIn { .. } => "SignedIn",
+        OidcEvent::TrustMarked { .. } => "TrustMarked",
+        OidcEvent::Vouched { .. } => "Vouched",
+        OidcEvent::Banned { .. } => "Banned",
+        OidcEvent::PeopleMoved { .. } => "PeopleMoved",
+        OidcEvent::JobAdmitted { .. } => "JobAdmitted",
+        OidcEvent::LoginLapsed { .. } => "LoginLapsed",
     }
 }
 

@@ -1,5 +1,7 @@
 //! All tests of the core crate. The library has no unit tests, because they would need a second optimized build of it.
 
+mod access;
+mod access_model;
 mod accounting;
 mod accounts;
 mod admin_reset;

@@ -3,7 +3,7 @@
 use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::account::oidc::sign_in::{Holder, MAX_JOB_LOGINS_PER_USER, SignIn};
 use quartermaster_core::domain::account::oidc::{
-    GroupLink, Identity, MAX_PERSONAL_TOKEN_MS, OidcCommand, OidcEvent, OidcRefusal, TrustRule,
+    Fingerprint, GroupLink, Identity, MAX_PERSONAL_TOKEN_MS, OidcCommand, OidcEvent, OidcRefusal, TrustRule, Voucher,
 };
 use quartermaster_core::domain::account::right::has_right;
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, Token, TokenKind, UserCommand};
@@ -19,15 +19,15 @@ use quartermaster_testkit::world::{DAY_MS, World, system};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
 
-fn rule(project: &str) -> TrustRule {
+pub(crate) fn rule(project: &str) -> TrustRule {
     TrustRule { provider: "ci".into(), claims: [("project_id".into(), project.into())].into() }
 }
 
-fn link(group: &str) -> GroupLink {
+pub(crate) fn link(group: &str) -> GroupLink {
     GroupLink { provider: "corp".into(), group: group.into() }
 }
 
-fn identity(provider: &str, subject: &str) -> Identity {
+pub(crate) fn identity(provider: &str, subject: &str) -> Identity {
     Identity {
         provider: provider.into(),
         issuer: format!("https://{provider}.example").into(),
@@ -35,19 +35,19 @@ fn identity(provider: &str, subject: &str) -> Identity {
     }
 }
 
-fn oidc(command: OidcCommand) -> Command {
+pub(crate) fn oidc(command: OidcCommand) -> Command {
     Command::User(UserCommand::Oidc(command))
 }
 
-fn trust(user: &str, rules: &[TrustRule]) -> Command {
+pub(crate) fn trust(user: &str, rules: &[TrustRule]) -> Command {
     oidc(OidcCommand::SetTrust { user: user.into(), rules: rules.to_vec() })
 }
 
-fn links(group: &str, links: &[GroupLink]) -> Command {
+pub(crate) fn links(group: &str, links: &[GroupLink]) -> Command {
     oidc(OidcCommand::SetLinks { group: group.into(), links: links.to_vec() })
 }
 
-fn create_user(name: &str, role: &str) -> Command {
+pub(crate) fn create_user(name: &str, role: &str) -> Command {
     let roles = Set::unit(role.into());
     Command::User(UserCommand::CreateUser { name: name.into(), password: "$p".into(), roles, slave: None })
 }
@@ -60,15 +60,15 @@ fn set_password(user: &str) -> Command {
     Command::User(UserCommand::ChangePassword { name: user.into(), password: "$q".into() })
 }
 
-fn disable(user: &str) -> Command {
+pub(crate) fn disable(user: &str) -> Command {
     Command::User(UserCommand::EditUser { name: user.into(), roles: None, disabled: Some(true), slave: None })
 }
 
-fn refused(refusal: OidcRefusal) -> Outcome {
+pub(crate) fn refused(refusal: OidcRefusal) -> Outcome {
     Outcome::Refused(refusal.into())
 }
 
-fn as_admin(world: &mut World, command: Command) {
+pub(crate) fn as_admin(world: &mut World, command: Command) {
     let outcome = world.run(world.admin(), command);
     assert!(is_done(&outcome), "{outcome:?}");
 }
@@ -86,7 +86,7 @@ fn world() -> World {
     world
 }
 
-fn sign_in(world: &mut World, user: &str, identity: Identity, holder: Holder) -> Outcome {
+pub(crate) fn sign_in(world: &mut World, user: &str, identity: Identity, holder: Holder) -> Outcome {
     let hash = sha256(&[&world.journal.len().to_be_bytes()]);
     let actor = Actor { user: user.into(), credential: Credential::IdToken };
     world.run(actor, oidc(OidcCommand::SignIn(Box::new(SignIn { identity, holder, hash }))))
@@ -96,12 +96,12 @@ fn job(world: &mut World, user: &str, project: &str) -> Outcome {
     sign_in(world, user, identity("ci", "job"), Holder::Job(rule(project)))
 }
 
-fn person(world: &mut World, user: &str, subject: &str, groups: &[&str]) -> Outcome {
+pub(crate) fn person(world: &mut World, user: &str, subject: &str, groups: &[&str]) -> Outcome {
     sign_in(world, user, identity("corp", subject), Holder::Person(groups.iter().copied().map(Name::from).collect()))
 }
 
 /// Returns the actor of the login that a sign-in created.
-fn login(outcome: &Outcome) -> Actor {
+pub(crate) fn login(outcome: &Outcome) -> Actor {
     let Some(Event::TokenPut { token }) = outcome.events().last().cloned() else { panic!("no login: {outcome:?}") };
     Actor { user: token.user, credential: Credential::Token { id: token.id, version: 1 } }
 }
@@ -114,7 +114,7 @@ fn groups_of(world: &World, user: &str) -> Vec<String> {
     world.ledger.state.accounts.user_groups.of_user(user).map(ToString::to_string).collect()
 }
 
-pub(crate) fn sample_events() -> [Event; 5] {
+pub(crate) fn sample_events() -> [Event; 11] {
     let (user, identity) = (Name::from("ann"), identity("corp", "7"));
     let (hash, kind, created) = ([3; 32], TokenKind::Job, Default::default());
     let token =
@@ -123,6 +123,18 @@ pub(crate) fn sample_events() -> [Event; 5] {
         OidcEvent::TrustSet { user: user.clone(), rules: vec![rule("42")] }.into(),
         OidcEvent::LinksSet { group: "team".into(), links: vec![link("a")] }.into(),
         OidcEvent::PersonSet { user: user.clone(), identity: Some(identity.clone()) }.into(),
+        OidcEvent::TrustMarked { user: user.clone(), rules: vec![rule("42")] }.into(),
+        OidcEvent::Vouched { user: user.clone(), voucher: Voucher { at: created, groups: Vec::new() } }.into(),
+        OidcEvent::Banned { user: user.clone(), identity: identity.clone() }.into(),
+        OidcEvent::PeopleMoved { from: "old".into(), provider: "corp".into(), issuer: "new".into() }.into(),
+        OidcEvent::JobAdmitted {
+            user: user.clone(),
+            token: 5,
+            claims: vec![Fingerprint::of_claim("ci", "project_id", "42")],
+            seat_types: vec!["sim".into()],
+        }
+        .into(),
+        OidcEvent::LoginLapsed { user: user.clone(), token: 5, until: created }.into(),
         OidcEvent::SignedIn { user, identity }.into(),
         Event::TokenPut { token },
     ]

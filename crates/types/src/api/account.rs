@@ -81,9 +81,22 @@ pub struct User {
     /// `manage_users` right.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trust: Vec<TrustRule>,
-    /// The person that the account belongs to; absent unless the account was created by signing in through a provider.
+    /// Those of `trust` that have no claim which identifies their holder, and are not marked as intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broad_trust: Vec<TrustRule>,
+    /// Those of `trust` that are marked as broad on purpose.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub intended_trust: Vec<TrustRule>,
+    /// The person that the account belongs to; absent unless they sign in through a provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub person: Option<OidcIdentity>,
+    /// The time at which the provider last vouched for the person; absent if they have not signed in since version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vouched: Option<Timestamp>,
+    /// The seat rules and reservations that name the user, such as `cad: deny`. They outlast the account, and would apply
+    /// to a new one with its name. Present only when a single user is read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named_in: Vec<String>,
     /// The time at which the user was created.
     pub created: Timestamp,
     /// The addresses from which the user is locked out after too many failed logins, up to 100; absent if there are
@@ -165,6 +178,9 @@ pub struct UserGroup {
     /// The groups of OpenID Connect providers whose people are members; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<GroupLink>,
+    /// In the response to a change of links, the people who left the group because of it; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<String>,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
     /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -135,6 +135,18 @@ events! {
     PersonSet { user: String, identity: Option<OidcIdentity> }
     /// The holder of an ID token signed in.
     SignedIn { user: String, identity: OidcIdentity }
+    /// These trust rules of a user were marked as broad on purpose.
+    TrustMarked { user: String, rules: Vec<TrustRule> }
+    /// A provider has listed this many groups for a person.
+    Vouched { user: String, groups: usize }
+    /// A disabled person has lost their account, and gets no new one.
+    Banned { user: String, identity: OidcIdentity }
+    /// All people of the issuer `from` were moved to another one.
+    PeopleMoved { from: String, provider: String, issuer: String }
+    /// A job has signed in, and announced the seat types that it needs.
+    JobAdmitted { user: String, token: u64, seat_types: Vec<String> }
+    /// A job's login has expired, and is now good only for the seats that it asked for.
+    LoginLapsed { user: String, token: u64, until: Timestamp }
     /// A user was deleted.
     UserDeleted { user: String }
     /// A group of users was created or changed.

@@ -69,6 +69,9 @@ pub struct OidcStatus {
     pub providers: Vec<OidcProvider>,
     /// The trust rules and group links that cannot work with these providers, up to 100.
     pub problems: Vec<String>,
+    /// The broad trust rules that are not marked as intended, up to 100; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The result for the ID token, if one was checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<CheckedIdToken>,
@@ -89,7 +92,7 @@ pub struct OidcProvider {
     pub audience: String,
     /// The number of signing keys that the node accepts.
     pub keys: usize,
-    /// The reason why the node could not read the provider's keys or its own files; null if it could.
+    /// The reason why the node cannot use the provider, such as unreadable keys or a rejected secret; null if it can.
     pub problem: Option<String>,
 }
 
@@ -114,4 +117,15 @@ pub struct CheckedIdToken {
     pub user: Option<String>,
     /// The reason why the token would be rejected.
     pub problem: Option<String>,
+}
+
+/// The result of moving people to another issuer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct MovedPeople {
+    /// The new issuer.
+    pub issuer: String,
+    /// The number of people who were moved, including banned ones.
+    pub people: usize,
 }

@@ -98,6 +98,9 @@ refusals! {
     NameInUse = "name_in_use" { user: String }
     PersonalAccount = "personal_account" { user: String }
     LastPassword = "last_password" { user: String }
+    LastFullAdministrator = "last_full_administrator" { user: String }
+    Banned = "banned" {}
+    IdentityInUse = "identity_in_use" { user: String }
     SeatNotGranted = "seat_not_granted" { seat: u64 }
     SeatIsBorrowed = "seat_is_borrowed" { seat: u64, user: String, until: Timestamp }
     BorrowBeyondLimit = "borrow_beyond_limit" { r#type: String, borrowed: u64, limit: u64 }

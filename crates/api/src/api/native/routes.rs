@@ -45,9 +45,11 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::IdTokenRequest>())
         .response(one::<schema::LoginAnswer>()),
     async_route("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
-        .operation("logout", "Revoke the token used for this request"),
+        .operation("logout", "Revoke the token used for this request")
+        .for_lapsed(),
     sync_route("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
         .operation("whoami", "Show the current user and their rights")
+        .for_lapsed()
         .response(one::<schema::Identity>()),
     sync_route("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
         .operation("listUsers", "List users")
@@ -80,6 +82,13 @@ pub static ROUTES: &[Route] = &[
         .operation("setTrust", "Replace the rules by which jobs sign in as a user with an ID token")
         .versioned()
         .request(one::<schema::TrustRules>())
+        .response(one::<schema::User>()),
+    async_route("PUT", "/api/v1/users/{name}/identity", MANAGE_USERS, |call| Box::pin(oidc::attach(call)))
+        .operation(
+            "attachIdentity",
+            "Let a person sign in to an existing account through a provider; requires all rights",
+        )
+        .request(one::<schema::NewIdentity>())
         .response(one::<schema::User>()),
     sync_route("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
         .operation("getUserRights", "Show a user's rights and the equivalent vendor permissions")
@@ -121,6 +130,10 @@ pub static ROUTES: &[Route] = &[
         .read_only()
         .request(one::<schema::IdTokenRequest>())
         .response(one::<schema::OidcStatus>()),
+    async_route("POST", "/api/v1/oidc/move", MANAGE_USERS, |call| Box::pin(oidc::move_people(call)))
+        .operation("movePeople", "Move all people of an issuer to another provider; requires all rights")
+        .request(one::<schema::PeopleMove>())
+        .response(one::<schema::MovedPeople>()),
     sync_route("GET", "/api/v1/roles", VIEW, account::list_roles)
         .operation("listRoles", "List roles")
         .response(page::<schema::Role>())
@@ -383,6 +396,7 @@ pub static ROUTES: &[Route] = &[
         .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
         .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued")
+        .for_lapsed()
         .request(one::<schema::CheckoutRequest>())
         .response(one::<schema::SeatAnswer>())
         .quick()
@@ -390,19 +404,23 @@ pub static ROUTES: &[Route] = &[
         .statuses(&[StatusCode::CREATED, StatusCode::ACCEPTED]),
     sync_route("GET", "/api/v1/sessions/{id}", AUTHENTICATED, session::get)
         .operation("getSession", "Show a session or a queue entry")
+        .for_lapsed()
         .response(one::<schema::Seat>())
         .quick(),
     async_route("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
         .operation("returnSession", "Return your seat, or leave the queue")
+        .for_lapsed()
         .quick(),
     async_route("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
         .operation("beatSession", "Renew your session, or renew your queue entry and wait for a seat")
+        .for_lapsed()
         .request(one::<schema::BeatRequest>())
         .response(one::<schema::Seat>())
         .quick()
         .long(),
     async_route("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
         .operation("claimSession", "Replace your session's token with a new one")
+        .for_lapsed()
         .response(one::<schema::SeatAnswer>())
         .quick()
         .statuses(CREATED),
@@ -411,6 +429,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
     sync_route("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
+        .for_lapsed()
         .operation(
             "proveSession",
             "Get a seat proof, which a vendor's program uses to verify that your seat is licensed",

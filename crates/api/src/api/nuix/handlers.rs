@@ -40,7 +40,7 @@ async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
         Ok(credentials) => call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await.ok(),
         Err(_) => None,
     };
-    Ok((view, caller.filter(|caller| !caller.closing)))
+    Ok((view, caller.filter(|caller| !caller.closing && !caller.is_lapsed)))
 }
 
 /// License types, and how many of each are free.

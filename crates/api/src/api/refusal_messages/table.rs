@@ -340,7 +340,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         .command("user-group link NAME --provider PROVIDER --group GROUP"),
         Refusal::NameInUse { user } => conflict(
             format!("the name {user} belongs to another account"),
-            "ask an administrator to delete that account, or to choose another name_claim",
+            "if that account is yours, ask an administrator to attach your identity to it",
         ),
         Refusal::PersonalAccount { user } => conflict(
             format!(
@@ -349,6 +349,20 @@ pub fn describe(refusal: &Refusal) -> Description {
             "create a separate user for programs",
         )
         .command("user create NAME --no-password"),
+        Refusal::LastFullAdministrator { user } => conflict(
+            format!("{user} is the last enabled user with all rights who can sign in without a provider"),
+            "first give the role admin to another user who has a password and no trust rules",
+        )
+        .command("user create NAME --role admin"),
+        Refusal::Banned {} => entry(
+            StatusCode::FORBIDDEN,
+            "your earlier account was disabled",
+            "ask an administrator to attach your identity to an enabled account",
+        ),
+        Refusal::IdentityInUse { user } => conflict(
+            format!("the identity already belongs to user {user}"),
+            "a person can have only one account: decide which one to keep",
+        ),
         Refusal::LastPassword { user } => conflict(
             format!("{user} is the last enabled user with the `manage_users` right who can sign in without a provider"),
             "grant that right to another user with a password first",

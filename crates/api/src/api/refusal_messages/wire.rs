@@ -96,6 +96,11 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::Oidc(OidcRefusal::NameInUse { user }) => Wire::NameInUse { user: truncate(user) },
         Refusal::Oidc(OidcRefusal::PersonalAccount { user }) => Wire::PersonalAccount { user: truncate(user) },
         Refusal::Oidc(OidcRefusal::LastPassword { user }) => Wire::LastPassword { user: truncate(user) },
+        Refusal::Oidc(OidcRefusal::LastFullAdministrator { user }) => {
+            Wire::LastFullAdministrator { user: truncate(user) }
+        }
+        Refusal::Oidc(OidcRefusal::Banned) => Wire::Banned {},
+        Refusal::Oidc(OidcRefusal::IdentityInUse { user }) => Wire::IdentityInUse { user: truncate(user) },
         Refusal::SeatNotGranted { id } => Wire::SeatNotGranted { seat: *id },
         Refusal::SeatIsBorrowed { id, user, until } => {
             Wire::SeatIsBorrowed { seat: *id, user: truncate(user), until: (*until).into() }

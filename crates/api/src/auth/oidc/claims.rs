@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::{OidcError, rejected};
 
-/// Maximum number of claims that [`Claims::flatten`] returns.
+/// Maximum number of claims that [`Claims::pairs`] returns.
 const MAX_LISTED: usize = 200;
 
 /// A JSON object of claims.
@@ -38,23 +38,39 @@ impl Claims {
     }
 
     /// Returns a claim that is a list or a single value.
-    pub(super) fn list(&self, name: &str) -> Vec<String> {
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
         match self.get(name) {
             Some(Value::Array(items)) => items.iter().filter_map(scalar).collect(),
             other => other.and_then(scalar).into_iter().collect(),
         }
     }
 
-    /// Returns the claims under the names by which a trust rule can refer to them.
+    /// Returns true if a claim has this value, or is a list that includes it.
+    pub(crate) fn has(&self, name: &str, value: &str) -> bool {
+        self.list(name).iter().any(|found| found == value)
+    }
+
+    /// Returns the claims for display, with the members of a list separated by commas.
     #[must_use]
     pub fn flatten(&self) -> BTreeMap<String, String> {
+        let mut lists: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (name, value) in self.pairs().into_iter().rev() {
+            lists.entry(name).or_default().push(value);
+        }
+        lists.into_iter().map(|(name, values)| (name, values.join(", "))).collect()
+    }
+
+    /// Returns each name and value that a trust rule can match.
+    pub(crate) fn pairs(&self) -> Vec<(String, String)> {
         let escaped = |name: &str| format!("/{}", name.replace('~', "~0").replace('/', "~1"));
         let named = |(name, value): (&String, &Value)| if value.is_object() { escaped(name) } else { name.clone() };
         let mut open: Vec<(String, &Value)> = self.0.iter().map(|claim| (named(claim), claim.1)).collect();
-        let mut found = BTreeMap::new();
+        let mut found = Vec::new();
         while let Some((name, value)) = open.pop().filter(|_| found.len() < MAX_LISTED) {
             let inner = value.as_object().into_iter().flatten().filter(|_| name.len() < MAX_CLAIM_CHARS);
             open.extend(inner.map(|(inner, value)| (format!("{name}{}", escaped(inner)), value)));
+            let members = value.as_array().into_iter().flatten().filter(|member| scalar(member).is_some());
+            open.extend(members.take(MAX_LISTED / 4).map(|member| (name.clone(), member)));
             found.extend(scalar(value).map(|text| (name, text)));
         }
         found

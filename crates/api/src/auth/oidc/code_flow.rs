@@ -4,16 +4,11 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hyper::header::CONTENT_TYPE;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quartermaster_core::domain::name::sha256;
-use serde::Deserialize;
 
-use super::fetch::{Published, json, read};
+use super::fetch::{Failed, Published, json};
+use super::redeem::{Grant, form, redeem};
 use super::{Claims, OidcError, Provider, quoted, rejected};
-
-/// All characters but the unreserved ones of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// One browser's attempt to sign in.
 pub struct Attempt<'a> {
@@ -34,25 +29,17 @@ pub struct Person {
     pub groups: Option<Vec<String>>,
 }
 
-#[derive(Deserialize)]
-struct Tokens {
-    id_token: String,
-    access_token: String,
-}
-
-fn encode(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
-}
-
-fn form(pairs: &[(&str, &str)]) -> String {
-    pairs.iter().map(|(name, value)| format!("{name}={}", encode(value))).collect::<Vec<_>>().join("&")
-}
-
 impl Attempt<'_> {
     /// Returns a value that only this browser's secret yields, and only for this provider.
     fn derive(&self, purpose: &str) -> String {
         let input = format!("{purpose} {} {}", self.provider.settings.name, self.secret);
         URL_SAFE_NO_PAD.encode(sha256(&[input.as_bytes()]))
+    }
+
+    /// Returns the `state` parameter, which the provider sends back with the browser.
+    #[must_use]
+    pub fn state(&self) -> String {
+        self.derive("state")
     }
 
     /// Returns the URL of the provider's sign-in page.
@@ -72,7 +59,7 @@ impl Attempt<'_> {
             ("client_id", settings.audience()),
             ("redirect_uri", &self.redirect),
             ("scope", &scopes.join(" ")),
-            ("state", &self.derive("state")),
+            ("state", &self.state()),
             ("nonce", &self.derive("nonce")),
             ("code_challenge", &URL_SAFE_NO_PAD.encode(sha256(&[self.derive("verifier").as_bytes()]))),
             ("code_challenge_method", "S256"),
@@ -87,7 +74,7 @@ impl Attempt<'_> {
     /// Fails if the callback does not belong to this attempt, or if the provider does not vouch for the person.
     pub async fn finish(&self, query: &[(String, String)]) -> Result<Person, OidcError> {
         let param = |name: &str| query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
-        if param("state") != Some(&self.derive("state")) {
+        if param("state") != Some(&self.state()) {
             return Err(rejected("this response belongs to another sign-in (parameter state)"));
         }
         let (settings, published) = (&self.provider.settings, self.provider.published().await?);
@@ -99,43 +86,13 @@ impl Attempt<'_> {
             let [error, text] = ["error", "error_description"].map(|name| quoted(param(name).unwrap_or_default()));
             return Err(rejected(format!("the provider refused the sign-in with error {error}: {text}")));
         };
-        let tokens = self.redeem(&published, code).await?;
+        let grant = Grant { code, redirect: &self.redirect, verifier: &self.derive("verifier") };
+        let tokens = redeem(self.provider, &published, &grant).await?;
         let claims = self.provider.verify(&tokens.id_token).await?;
         if claims.text("nonce") != Some(self.derive("nonce")) {
             return Err(rejected("the ID token belongs to another sign-in (claim nonce)"));
         }
         self.person(&published, claims, &tokens.access_token).await
-    }
-
-    async fn redeem(&self, published: &Published, code: &str) -> Result<Tokens, OidcError> {
-        let (provider, verifier) = (self.provider, self.derive("verifier"));
-        let client_id = provider.settings.audience();
-        let secret = match &provider.settings.client_secret_file {
-            Some(file) => Some(read("client_secret_file", file).await.map_err(|cause| provider.unavailable(cause))?),
-            None => None,
-        };
-        let mut request = published.http.post(&published.metadata.token_endpoint);
-        let mut fields = vec![
-            ("grant_type", "authorization_code"),
-            ("code", code),
-            ("redirect_uri", self.redirect.as_str()),
-            ("code_verifier", verifier.as_str()),
-        ];
-        let supports =
-            |method: &str| published.metadata.token_endpoint_auth_methods_supported.iter().any(|one| one == method);
-        match secret.as_deref() {
-            None => fields.push(("client_id", client_id)),
-            Some(secret) if supports("client_secret_post") && !supports("client_secret_basic") => {
-                fields.extend([("client_id", client_id), ("client_secret", secret)]);
-            }
-            Some(secret) => request = request.basic_auth(encode(client_id), Some(encode(secret))),
-        }
-        let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form(&fields));
-        json(request).await.map_err(|failed| match failed.code.as_str() {
-            "invalid_grant" => rejected("the provider rejected the code: it has expired or was already used"),
-            "invalid_client" => provider.unavailable("it rejected client_id or client_secret_file".to_owned()),
-            _ => provider.unavailable(format!("cannot redeem a code: {}", failed.cause)),
-        })
     }
 
     /// Some providers put the name and the groups only in the ID token, and others only in the UserInfo response.
@@ -144,16 +101,28 @@ impl Attempt<'_> {
         let (groups, subject) = (settings.groups_claim(), claims.text("sub").unwrap_or_default());
         let name = settings.name_claim.as_deref().unwrap_or("preferred_username");
         let is_incomplete = claims.get(groups).is_none() || claims.get(name).is_none();
-        if let Some(url) = published.metadata.userinfo_endpoint.as_ref().filter(|_| is_incomplete) {
-            let info = json(published.http.get(url).bearer_auth(access_token)).await.map(Claims);
-            let mut info =
-                info.map_err(|failed| self.provider.unavailable(format!("cannot read UserInfo: {}", failed.cause)))?;
-            if info.text("sub").as_ref() != Some(&subject) {
-                return Err(rejected("the UserInfo response is about another person (claim sub)"));
+        if is_incomplete
+            && settings.userinfo != Some(false)
+            && let Some(url) = &published.metadata.userinfo_endpoint
+        {
+            match json(published.http.get(url).bearer_auth(access_token)).await.map(Claims) {
+                Ok(info) if info.text("sub").as_ref() != Some(&subject) => {
+                    return Err(rejected("the UserInfo response is about another person (claim sub)"));
+                }
+                Ok(mut info) => {
+                    info.0.extend(claims.0);
+                    claims = info;
+                }
+                // AD FS rejects its own access tokens there. Missing groups stay an error, because "none" would be a guess.
+                Err(failed) if failed.is_unauthorized && claims.get(groups).is_some() => {}
+                Err(Failed { cause, .. }) => {
+                    let cause =
+                        format!("cannot read UserInfo: {cause}; if ID tokens have all claims, set userinfo = false");
+                    return Err(self.provider.unavailable(cause));
+                }
             }
-            info.0.extend(claims.0);
-            claims = info;
         }
+
         let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(groups).is_some());
         if is_elsewhere && claims.get(groups).is_none() {
             return Err(rejected(

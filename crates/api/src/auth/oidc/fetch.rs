@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hyper::header::ACCEPT;
 use quartermaster_client::{Proxy, describe_failure, http_client};
+use quartermaster_core::domain::name::{Hash, sha256};
 use quartermaster_types::text;
 use reqwest::{Client, RequestBuilder};
 use serde::Deserialize;
@@ -38,9 +39,11 @@ pub(super) struct Metadata {
 /// Everything that a node knows about a provider.
 pub(super) struct Published {
     pub(super) keys: Vec<Key>,
-    /// Empty if the settings say where the keys are.
+    /// Empty if the provider is for jobs, and the settings say where its keys are.
     pub(super) metadata: Metadata,
     pub(super) http: Client,
+    /// The hash of the client secret, which shows when its file has been replaced.
+    pub(super) secret_hash: Hash,
 }
 
 /// A failed request to a provider.
@@ -48,18 +51,22 @@ pub(super) struct Failed {
     pub(super) cause: String,
     /// The OAuth error code in the response, or an empty string.
     pub(super) code: String,
+    /// The provider's own explanation, or an empty string. It may quote the request.
+    pub(super) description: String,
+    /// True if the status was 401.
+    pub(super) is_unauthorized: bool,
 }
 
 impl From<String> for Failed {
     fn from(cause: String) -> Failed {
-        Failed { cause, code: String::new() }
+        Failed { cause, code: String::new(), description: String::new(), is_unauthorized: false }
     }
 }
 
 /// Reads a provider's keys. Its files are read each time, so that they can be replaced while the node runs.
 pub(super) async fn fetch(settings: &ProviderSettings) -> Result<Published, String> {
     let http = client(settings).await?;
-    let mut metadata = Metadata::default();
+    let metadata = if settings.needs_metadata() { discover(&http, settings).await? } else { Metadata::default() };
     let set: Value = if let Some(file) = &settings.keys_file {
         serde_json::from_str(&read("keys_file", file).await?).map_err(|error| format!("invalid keys_file: {error}"))?
     } else if let Some(url) = &settings.keys_url {
@@ -69,17 +76,20 @@ pub(super) async fn fetch(settings: &ProviderSettings) -> Result<Published, Stri
         }
         json(request).await.map_err(|failed| format!("cannot read keys_url: {}", failed.cause))?
     } else {
-        metadata = discover(&http, settings).await?;
         let url = &metadata.jwks_uri;
         json(http.get(url)).await.map_err(|failed| format!("cannot read {}: {}", quoted(url), failed.cause))?
     };
     if !set["keys"].is_array() {
         return Err("the keys are not a JSON Web Key Set".to_owned());
     }
-    if let Some(file) = &settings.client_secret_file {
-        read("client_secret_file", file).await?;
-    }
-    Ok(Published { keys: Key::all_in(&set), metadata, http })
+    let secret_hash = sha256(&[client_secret(settings).await?.unwrap_or_default().as_bytes()]);
+    Ok(Published { keys: Key::all_in(&set), metadata, http, secret_hash })
+}
+
+/// Returns the client's secret, or `None` for a public client.
+pub(super) async fn client_secret(settings: &ProviderSettings) -> Result<Option<String>, String> {
+    let Some(file) = &settings.client_secret_file else { return Ok(None) };
+    read("client_secret_file", file).await.map(Some)
 }
 
 /// Creates a client that follows no redirects, so that secrets go only where the settings or the metadata say.
@@ -134,11 +144,16 @@ pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let code = body["error"].as_str().unwrap_or_default().to_owned();
     let detail = if code.is_empty() { String::new() } else { format!(", error {}", quoted(&code)) };
-    Err(Failed { cause: format!("HTTP status {}{detail}", response.status()), code })
+    Err(Failed {
+        cause: format!("HTTP status {}{detail}", response.status()),
+        code,
+        description: body["error_description"].as_str().unwrap_or_default().to_owned(),
+        is_unauthorized: response.status() == hyper::StatusCode::UNAUTHORIZED,
+    })
 }
 
 /// Returns the trimmed content of the file that a setting names.
-pub(super) async fn read(setting: &str, file: &Path) -> Result<String, String> {
+async fn read(setting: &str, file: &Path) -> Result<String, String> {
     let path = file.to_owned();
     let text = blocking(move || text::read_at_most(&path, MAX_BYTES)).await;
     text.map(|text| text.trim().to_owned())

@@ -33,7 +33,11 @@ impl Key {
     fn from_jwk(jwk: &Value) -> Option<Key> {
         let text = |name: &str| jwk[name].as_str();
         let (name, algorithm, key) = match (text("kty")?, text("crv")) {
-            ("RSA", _) => ("RS256", Algorithm::RS256, DecodingKey::from_rsa_components(text("n")?, text("e")?)),
+            ("RSA", _) => (
+                "RS256",
+                Algorithm::RS256,
+                DecodingKey::from_rsa_components(&unpadded(text("n")?)?, &unpadded(text("e")?)?),
+            ),
             ("EC", Some("P-256")) => {
                 ("ES256", Algorithm::ES256, DecodingKey::from_ec_components(text("x")?, text("y")?))
             }
@@ -43,6 +47,12 @@ impl Key {
         let key = key.ok().filter(|_| is_usable)?;
         Some(Key { id: text("kid").map(str::to_owned), algorithm, key })
     }
+}
+
+/// Removes leading zeros from an integer in base64. Some providers include the sign byte of Java's `BigInteger`.
+fn unpadded(integer: &str) -> Option<String> {
+    let bytes = URL_SAFE_NO_PAD.decode(integer).ok()?;
+    Some(URL_SAFE_NO_PAD.encode(&bytes[bytes.iter().position(|byte| *byte != 0)?..]))
 }
 
 /// A token with an acceptable header. Keys and URLs in the header are ignored.

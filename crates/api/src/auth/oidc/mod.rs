@@ -8,6 +8,7 @@ mod code_flow;
 mod fetch;
 mod id_token;
 mod provider;
+mod redeem;
 mod settings;
 
 use std::sync::Arc;
@@ -51,6 +52,11 @@ impl Providers {
         self.0.iter()
     }
 
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&Provider> {
+        self.iter().find(|provider| provider.settings.name == name).map(Arc::as_ref)
+    }
+
     /// Returns the providers that people sign in through.
     pub fn for_people(&self) -> impl Iterator<Item = &Arc<Provider>> {
         self.iter().filter(|provider| provider.settings.is_for_people())
@@ -62,7 +68,12 @@ impl Providers {
         let shared = self.iter().map(|provider| {
             let its = &provider.settings;
             let people = json!([its.client_id, its.redirect, its.scopes, its.groups_claim(), its.name_claim]);
-            json!([its.name, its.issuer, its.audience, its.keys_url, people]).to_string()
+            let mut text = json!([its.name, its.issuer, its.audience, its.keys_url, people]).to_string();
+            // Without these settings, the hash must equal that of version 0.4.
+            if its.userinfo.is_some() || its.max_token_days.is_some() {
+                text += &json!([its.userinfo, its.max_token_days]).to_string();
+            }
+            text
         });
         hex(&sha256(&[shared.collect::<String>().as_bytes()])[..8])
     }

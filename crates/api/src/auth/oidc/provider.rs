@@ -3,10 +3,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quartermaster_core::domain::name::Hash;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fetch::{Published, fetch};
 use super::id_token::IdToken;
+use super::redeem::ClientAuth;
 use super::{Claims, OidcError, ProviderSettings};
 
 /// Interval at which the keys are read. A key that the provider has withdrawn is accepted for at most this long.
@@ -34,6 +36,10 @@ struct Known {
     published: Option<(Arc<Published>, Instant)>,
     /// The reason why the last read failed.
     problem: Option<String>,
+    /// The reason why the provider last rejected this client, and the hash of the secret that it was sent.
+    rejection: Option<(String, Hash)>,
+    /// The way in which the provider last accepted the secret.
+    client_auth: Option<ClientAuth>,
 }
 
 /// The occasion for reading a provider's keys.
@@ -67,6 +73,26 @@ impl Provider {
     /// Returns the reason why the provider does not work, if there is one.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
+        self.key_problem().or_else(|| self.known().rejection.clone().map(|(cause, _)| cause))
+    }
+
+    pub(super) fn client_auth(&self) -> Option<ClientAuth> {
+        self.known().client_auth
+    }
+
+    pub(super) fn client_accepted(&self, method: ClientAuth) {
+        let mut known = self.known();
+        known.client_auth = Some(method);
+        known.rejection = None;
+    }
+
+    /// Reports the provider as unusable until it accepts the client, or until the secret is replaced.
+    pub(super) fn client_rejected(&self, cause: String, secret_hash: Hash) -> OidcError {
+        self.known().rejection = Some((cause.clone(), secret_hash));
+        self.unavailable(cause)
+    }
+
+    fn key_problem(&self) -> Option<String> {
         let failure = self.known().problem.clone();
         failure.or_else(|| match self.usable() {
             None => Some("it has not responded yet".to_owned()),
@@ -125,6 +151,7 @@ impl Provider {
                         "read the keys of an OpenID Connect provider"
                     );
                 }
+                known.rejection.take_if(|(_, secret_hash)| *secret_hash != published.secret_hash);
                 known.published = Some((Arc::new(published), Instant::now()));
             }
             Err(cause) => {
@@ -153,7 +180,7 @@ impl Provider {
         }
         // The provider may have a new key.
         let is_read = timeout(MAX_WAIT, self.read(Occasion::Demand)).await.is_ok();
-        match (verify()?, self.problem()) {
+        match (verify()?, self.key_problem()) {
             (Some(claims), _) => Ok(claims),
             (None, Some(cause)) => Err(self.unavailable(cause)),
             (None, None) if is_read => Err(token.not_signed_by(&self.settings.name)),

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use quartermaster_client::Proxy;
+use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
 use reqwest::Url;
 use serde::Deserialize;
 
@@ -15,6 +16,16 @@ const MAX_PROVIDERS: usize = 100;
 const MAX_NAME_BYTES: usize = 40;
 /// The usual audience of the token that every pod has for the Kubernetes API, if that differs from the issuer.
 const KUBERNETES_API: &str = "https://kubernetes.default.svc";
+/// Issuers from which anybody can get a token for any audience.
+const PUBLIC_ISSUERS: [&str; 6] = [
+    "https://token.actions.githubusercontent.com",
+    "https://gitlab.com",
+    "https://codeberg.org/api/actions",
+    "https://agent.buildkite.com",
+    "https://app.terraform.io",
+    "https://accounts.google.com",
+];
+const MAX_TOKEN_DAYS: u64 = MAX_PERSONAL_TOKEN_MS / (24 * 3_600_000);
 
 /// The settings of one provider. It is for people if it has a `client_id`, and for jobs if it has an `audience`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -45,12 +56,26 @@ pub struct ProviderSettings {
     pub groups_claim: Option<String>,
     /// The claim that names a new account.
     pub name_claim: Option<String>,
+    /// False to rely on the ID token alone.
+    pub userinfo: Option<bool>,
+    /// A shorter maximum lifetime for people's API tokens.
+    pub max_token_days: Option<u64>,
 }
 
 impl ProviderSettings {
     #[must_use]
     pub const fn is_for_people(&self) -> bool {
         self.client_id.is_some()
+    }
+
+    #[must_use]
+    pub fn is_public(&self) -> bool {
+        PUBLIC_ISSUERS.contains(&self.issuer.trim_end_matches('/'))
+    }
+
+    /// Returns true if the node reads the metadata that is published under the issuer's URL.
+    pub(super) const fn needs_metadata(&self) -> bool {
+        self.is_for_people() || (self.keys_url.is_none() && self.keys_file.is_none())
     }
 
     /// Returns the `aud` claim that tokens must have.
@@ -78,7 +103,7 @@ impl ProviderSettings {
         if self.audience.is_some() == self.client_id.is_some() || self.audience().is_empty() {
             return Err("set either audience (for jobs) or client_id (for people)".to_owned());
         }
-        if self.keys_url.is_none() && self.keys_file.is_none() {
+        if self.needs_metadata() {
             secure_url("issuer", &self.issuer)?;
         } else if self.issuer.is_empty() {
             return Err("issuer must not be empty".to_owned());
@@ -98,6 +123,9 @@ impl ProviderSettings {
                 "client_secret_file, redirect, scopes, groups_claim and name_claim require client_id".to_owned()
             );
         }
+        if self.userinfo.is_some() || self.max_token_days.is_some() {
+            return Err("userinfo and max_token_days require client_id".to_owned());
+        }
         if self.keys_url.is_some() && self.keys_file.is_some() {
             return Err("set only one of keys_url and keys_file".to_owned());
         }
@@ -112,8 +140,11 @@ impl ProviderSettings {
     }
 
     fn check_for_people(&self) -> Result<(), String> {
-        if self.keys_url.is_some() || self.keys_file.is_some() {
-            return Err("keys_url and keys_file cannot be used with client_id".to_owned());
+        if self.keys_file.is_some() {
+            return Err("keys_file cannot be used with client_id".to_owned());
+        }
+        if self.max_token_days.is_some_and(|days| !(1..=MAX_TOKEN_DAYS).contains(&days)) {
+            return Err(format!("max_token_days must be between 1 and {MAX_TOKEN_DAYS}"));
         }
         if let Some(redirect) = &self.redirect
             && (secure_url("redirect", redirect)?.path() != CALLBACK_PATH || !redirect.ends_with(CALLBACK_PATH))

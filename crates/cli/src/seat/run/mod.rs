@@ -199,6 +199,7 @@ impl Run {
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
         let client = context.client.connect()?.with_random_start();
         let requests = self.requests(wrapper)?;
+        let client = client.expecting_seats(&requests);
         messages::show_client_warnings();
         let mut signals = Signals::new(&FORWARDED)?;
         signals.add(&[SIGCHLD]).map_err(signals::cannot_handle)?;

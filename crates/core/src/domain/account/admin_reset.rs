@@ -1,6 +1,6 @@
 //! Recovery of an administrator account after it was disabled, deleted or demoted, or its password was lost.
 
-use super::oidc::OidcEvent;
+use super::oidc::{OidcEvent, people};
 use super::user::User;
 use super::{check_not_system, check_password};
 use crate::domain::cluster::ADMIN_ROLE;
@@ -38,6 +38,7 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
     let mut events = vec![Event::AdminReset { request: *request }, Event::UserPut { name: name.clone(), user }];
     // Otherwise the person could sign in as the new administrator.
     if state.accounts.oidc.person(name).is_some() {
+        events.extend(people::keep_ban(state, name).unwrap_or_default());
         events.push(OidcEvent::PersonSet { user: name.clone(), identity: None }.into());
     }
     if state.accounts.oidc.trust.contains_key(name) {

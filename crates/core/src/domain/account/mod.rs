@@ -1,7 +1,9 @@
 //! Commands and events for users, roles, tokens and lockouts. The types are in `user`, and groups are in `user_group`.
 
 mod admin_reset;
+mod administrators;
 pub mod binding;
+pub mod derived;
 pub mod expired;
 pub mod license;
 pub mod locks;
@@ -25,6 +27,7 @@ use super::event::Event;
 use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::rules::Rules;
+use super::seat::event::{EndCause, SeatEvent};
 use super::slave::pattern;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
@@ -54,6 +57,9 @@ pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> R
     let events = decide_command(state, intent, command)?;
     if adds_accounts(command) {
         license::check_seats(state, &events)?;
+    }
+    if state.rules.guards_accounts() {
+        administrators::check(state, intent, command, &events)?;
     }
     Ok(events)
 }
@@ -96,6 +102,7 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
             binding::bind(state, create_user(state, intent, name, password, roles, slave.as_ref())?, name, Some(source))
         }
         UserCommand::EditBoundUser { name, roles, disabled, slave, source } => {
+            check_not_above(state, intent, name, find_user(state, name)?)?;
             let events = edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())?;
             binding::bind(state, events, name, source.as_ref())
         }
@@ -200,7 +207,12 @@ fn edit_user(
     slave: Option<&Option<SlaveId>>,
 ) -> Result<Vec<Event>, Refusal> {
     let before = find_user(state, name)?;
-    check_not_above(state, intent, name, before)?;
+    // Whoever may delete an account may also disable it.
+    let only_disables = disabled == Some(true) && slave.is_none() && roles.is_none_or(|roles| *roles == before.roles);
+    if !(only_disables && state.rules.guards_accounts()) {
+        check_not_above(state, intent, name, before)?;
+    }
+
     let mut user = before.clone();
     if let Some(roles) = roles {
         check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
@@ -221,6 +233,9 @@ fn edit_user(
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     events.extend(end_logins(state, name, None).filter(|_| ends_logins));
+    if ends_logins && state.rules.tracks_access() {
+        events.extend(end_waiting(state, name, |_| true));
+    }
     check_managed_after(state, &events, name)?;
     Ok(events)
 }
@@ -267,9 +282,16 @@ fn end_logins(state: &State, name: &Name, except: Option<u64>) -> Option<Event> 
     (!ids.is_empty()).then_some(Event::TokensEnded { ids })
 }
 
+/// Ends the selected queue entries of a user, which would otherwise be granted seats that nobody can claim.
+fn end_waiting(state: &State, user: &Name, is_selected: impl Fn(u64) -> bool) -> Option<Event> {
+    let is_waiting = |id: &u64| state.seats.queue_entries.contains_key(id) && is_selected(*id);
+    let ids: Vec<u64> = state.seats.ids_of_user(user).filter(is_waiting).collect();
+    (!ids.is_empty()).then_some(Event::Seat(SeatEvent::Ended { ids, cause: EndCause::CredentialEnded }))
+}
+
 fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
     find_user(state, name)?;
-    let mut events = Vec::new();
+    let mut events = Vec::from_iter(oidc::people::keep_ban(state, name)?);
     let ids: Vec<u64> = state.accounts.tokens.of_user(name).map(|token| token.id).collect();
     if !ids.is_empty() {
         events.push(Event::TokensEnded { ids });
@@ -436,6 +458,7 @@ pub(super) fn token_put(state: &mut State, token: Token) {
 
 pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
+        state.accounts.derived.token_ended(*id);
         let token = state.accounts.tokens.remove(*id);
         if let Some(token) = token.filter(|token| state.rules.remembers_expired_tokens() && token.expires <= state.now)
         {

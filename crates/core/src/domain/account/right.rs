@@ -3,7 +3,7 @@
 
 use super::oidc::OidcCommand;
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
-use super::{license, restricted, seat_token};
+use super::{derived, license, restricted, seat_token};
 use crate::domain::cluster::node::NodeCommand;
 use crate::domain::command::{Command, CommandKind, Intent};
 use crate::domain::job::{self, JobCommand};
@@ -84,7 +84,10 @@ fn needs_of_user(state: &State, command: &UserCommand) -> Needs {
         | UserCommand::PutUserGroup { .. }
         | UserCommand::EditUserGroup { .. }
         | UserCommand::DeleteUserGroup { .. }
-        | UserCommand::Oidc(OidcCommand::SetTrust { .. } | OidcCommand::SetLinks { .. })
+        | UserCommand::Oidc(
+            OidcCommand::SetTrust { .. } | OidcCommand::SetMarkedTrust { .. } | OidcCommand::SetLinks { .. },
+        )
+        | UserCommand::Oidc(OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. })
         | UserCommand::UnlockUser { .. } => Needs::Right(Right::ManageUsers),
         UserCommand::Oidc(OidcCommand::SignIn(_)) => Needs::IdToken,
         UserCommand::ChangePassword { name, .. } => Needs::Self_(name.clone(), Right::ManageUsers),
@@ -144,7 +147,10 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
         Credential::Token { id, version } => {
             live_user(state, &intent.actor.user).is_some()
                 && state.accounts.tokens.get(id).is_some_and(|token| {
-                    token.version == version && token.user == intent.actor.user && token.is_alive(state)
+                    token.version == version
+                        && token.user == intent.actor.user
+                        && token.is_alive(state)
+                        && derived::allows(state, token, intent)
                 })
                 && !job::is_closing(state, intent.actor.credential)
         }

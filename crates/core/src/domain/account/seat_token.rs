@@ -22,11 +22,14 @@ pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
 }
 
 impl Token {
-    /// Returns true if the token has not expired. A seat's token lives as long as the seat.
+    /// Returns true if the token has not expired. A seat's token lives as long as the seat, and a job's login may
+    /// live on [for its seats](super::derived).
     #[must_use]
     pub fn is_alive(&self, state: &State) -> bool {
         let credential = Credential::Token { id: self.id, version: self.version };
-        self.expires > state.now || seat_of(state, credential).is_some_and(|seat| seat.is_alive(state))
+        self.expires > state.now
+            || state.accounts.derived.survives_expiry(self.id)
+            || seat_of(state, credential).is_some_and(|seat| seat.is_alive(state))
     }
 }
 

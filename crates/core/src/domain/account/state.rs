@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::derived::Derived;
 use super::expired::ExpiredTokens;
 use super::license::AccountLicenses;
 use super::locks::Locks;
@@ -47,6 +48,8 @@ pub struct Accounts {
     pub sources: Map<Name, Name>,
     #[serde(skip)]
     pub oidc: Oidc,
+    #[serde(skip)]
+    pub derived: Derived,
 }
 
 impl Accounts {

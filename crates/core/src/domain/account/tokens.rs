@@ -106,7 +106,8 @@ impl Tokens {
         }
     }
 
-    /// Inserts a token, or replaces the one with its id. A token never changes its owner or kind.
+    /// Inserts a token, or replaces the one with its id. Its owner never changes, and its kind only from one kind of
+    /// API token to the other.
     pub fn insert(&mut self, token: Token) {
         if let Some(before) = self.by_id.get(&token.id) {
             self.by_hash.remove(&before.hash);

@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::license;
+use super::oidc::people;
 use super::right::{check_within_own, rights_of};
 use super::{MAX_ROLES_PER_USER, MAX_USERS};
 use crate::domain::command::Intent;
@@ -13,6 +14,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
 use crate::domain::pool_owner;
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::state::{FIRST_RULES, State};
 
 /// Maximum number of user groups.
@@ -103,7 +105,7 @@ impl UserGroups {
     }
 }
 
-/// Creates or replaces a group.
+/// Creates or replaces a group. Since rules version 9, the people whom its links admit stay in it.
 pub(in crate::domain) fn put(
     state: &State,
     intent: &Intent,
@@ -125,7 +127,10 @@ pub(in crate::domain) fn put(
         events.push(Event::UserGroupPut { name: name.clone(), roles: roles.clone() });
     }
     let joined = members.iter().filter(|member| !before.members.contains(*member)).cloned().collect();
-    let left = before.members.iter().filter(|member| !members.contains(*member)).cloned().collect();
+    let links = people::Links::new(&state.accounts.oidc.links_of(name));
+    let is_linked = |member: &Name| state.rules.tracks_access() && links.admit(state, member) != Some(false);
+    let left =
+        before.members.iter().filter(|member| !members.contains(*member) && !is_linked(member)).cloned().collect();
     events.extend(change_members(
         state,
         intent,
@@ -161,7 +166,11 @@ pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> 
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;
     check_managed(state, name, None)?;
-    Ok(std::iter::once(Event::UserGroupDeleted { name: name.clone() }).chain(pool_owner::disown(state, name)).collect())
+
+    let mut events = vec![Event::UserGroupDeleted { name: name.clone() }];
+    events.extend(pool_owner::disown(state, name));
+    events.extend(people::end_unlinked(state, name, &Set::new()));
+    Ok(events)
 }
 
 pub(super) fn find_group<'a>(state: &'a State, name: &Name) -> Result<&'a UserGroup, Refusal> {

@@ -21,6 +21,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     if let SeatEvent::Ended { ids, .. } = event {
         job::sessions_gone(state, ids);
         cover::sessions_ending(state, ids);
+        ids.iter().for_each(|id| state.accounts.derived.seat_ended(*id));
     }
     proofs::remember(state, event);
     accounting::seats::measure(state, event);

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
 use super::{QueueEntry, Session, binding, cover, outage, proofs};
-use crate::domain::account::seat_token;
 use crate::domain::account::user::Actor;
+use crate::domain::account::{derived, seat_token};
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{SeatGrant, program};
 use crate::domain::name::Hash;
@@ -50,6 +50,7 @@ pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a S
         return Err(Refusal::SeatTokenOnly { id: own.id });
     }
     match find_own(state, actor, id)? {
+        Held::Session(_) if derived::is_foreign_seat(state, actor.credential, id) => Err(Refusal::CredentialStale),
         Held::Session(session) => Ok(session),
         Held::QueueEntry(_) => Err(Refusal::SeatNotGranted { id }),
     }

@@ -445,6 +445,21 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
             [format!("if {user} had been an ordinary account.")],
             [User(user.clone())],
         ),
+        OidcRefusal::LastFullAdministrator { user } => because(
+            "At least one user must keep all rights while every provider is down.",
+            ["if another enabled user with a password had held all rights.".to_owned()],
+            [User(user.clone())],
+        ),
+        OidcRefusal::Banned => because(
+            "Deleting a disabled account does not let its person back in.",
+            ["if an administrator had attached the identity to an enabled account.".to_owned()],
+            [],
+        ),
+        OidcRefusal::IdentityInUse { user } => because(
+            "A person has only one account.",
+            [format!("if the identity had not belonged to {user}.")],
+            [User(user.clone())],
+        ),
         OidcRefusal::LastPassword { user } => because(
             "At least one user must be able to manage users while every provider is down.",
             ["if another enabled user with a password had held the `manage_users` right.".to_owned()],

@@ -60,6 +60,9 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::SetTrust | Kind::SetLinks => {
             "Administrators can admit jobs and people only to rights that they have themselves."
         }
+        Kind::AttachIdentity | Kind::MovePeople => {
+            "Only an administrator with all rights can change whom an account belongs to."
+        }
         Kind::SignIn => {
             "A job signs in as the user that trusts its ID token, and a person as a member of a linked group."
         }

@@ -8,10 +8,12 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool_owner;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::rules::Principal;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::seats;
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
@@ -47,9 +49,14 @@ pub(in crate::api::native) fn get_user(call: &Call) -> Result {
     must_be_or(call, call.path_param(0), Right::ManageUsers)?;
     let (state, name) = (&call.view().state, call.path_param(0));
     let mut user = user(state, name, state.accounts.users.get(name).ok_or_else(|| missing("user", name))?);
-    // Unrelated jobs may share a user, and need not learn about each other.
-    if !call.caller().may(Right::ManageUsers) {
+    if call.caller().may(Right::ManageUsers) {
+        let mentions = seats::mentions(state, &Principal::User(name.into()));
+        user.named_in = mentions.into_iter().map(|(seat_type, kind)| format!("{seat_type}: {kind}")).collect();
+    } else {
+        // Unrelated jobs may share a user, and need not learn about each other.
         user.trust.clear();
+        user.broad_trust.clear();
+        user.intended_trust.clear();
     }
     Ok(Response::ok(&user).with_etag(user.etag.as_ref()))
 }
@@ -159,6 +166,10 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         literal_slave: user.slave.as_deref().is_some_and(pattern::is_literal),
         source: state.accounts.sources.get(name).map(ToString::to_string),
         trust: state.accounts.oidc.rules_of(name).iter().map(oidc::rule).collect(),
+        broad_trust: state.accounts.oidc.unintended_of(name).map(oidc::rule).collect(),
+        intended_trust: state.accounts.oidc.intended_of(name).iter().map(oidc::rule).collect(),
+        vouched: state.accounts.oidc.vouched_at(name).map(Into::into),
+        named_in: Vec::new(),
         person: state.accounts.oidc.person(name).map(oidc::identity),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
@@ -325,8 +336,15 @@ pub(in crate::api::native) async fn create_token(call: &mut Call) -> Result {
     let actor = call.caller().actor.clone();
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     must_be_or(call, &user, Right::ManageUsers)?;
-    let is_person = call.view().state.accounts.oidc.person(&user).is_some();
-    let default_ttl_ms = if is_person { MAX_PERSONAL_TOKEN_MS } else { DEFAULT_TOKEN_TTL_MS };
+    let person = call.view().state.accounts.oidc.person(&user);
+    let is_person = person.is_some();
+    let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);
+    let personal_ttl_ms = max_days.map_or(MAX_PERSONAL_TOKEN_MS, |days| days * 24 * 3_600_000);
+    if let Some(days) = max_days.filter(|_| request.ttl_ms > Some(personal_ttl_ms)) {
+        return Err(bad_body(format!("the tokens of this provider's people are valid for at most {days}d")));
+    }
+
+    let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
     let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(default_ttl_ms));
     if request.restricted && !call.view().state.rules.has_restricted_tokens() {
         return Err(needs_upgrade("a restricted token").into());

@@ -31,6 +31,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
         items.extend(super::oidc::attention(call).take(MAX_PER_KIND));
+        items.extend(super::oidc::broad_rule_attention(call).take(MAX_PER_KIND));
         if let Some(item) = no_backup_folder(call, state) {
             // These would advise setting a schedule, which is not what is missing.
             items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));

@@ -46,18 +46,19 @@ pub(in crate::api::native) fn list_rights(_call: &Call) -> Result {
     Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
 }
 
-fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
+pub(super) fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
     schema::UserGroup {
         name: name.to_owned(),
         roles: name_list(&group.roles),
         member_count: group.members.len(),
         members: whole.then(|| name_list(&group.members)),
         links: state.accounts.oidc.links_of(name).iter().map(oidc::link).collect(),
+        left: Vec::new(),
         etag: etag(state, Object::UserGroup(name)),
     }
 }
 
-pub(super) fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
+fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
     let group = state.accounts.user_groups.get(name).ok_or_else(|| missing("user group", name))?;
     let group = self::group(state, name, group, true);
     Ok(Response::json(status, &group).with_etag(group.etag.as_ref()))

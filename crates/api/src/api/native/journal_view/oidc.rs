@@ -16,6 +16,22 @@ pub(super) fn event(event: OidcEvent) -> Event {
             Event::PersonSet { user: user.into(), identity: who.as_ref().map(identity) }
         }
         OidcEvent::SignedIn { user, identity: who } => Event::SignedIn { user: user.into(), identity: identity(&who) },
+        OidcEvent::TrustMarked { user, rules } => {
+            Event::TrustMarked { user: user.into(), rules: rules.iter().map(rule).collect() }
+        }
+        OidcEvent::Vouched { user, voucher } => Event::Vouched { user: user.into(), groups: voucher.groups.len() },
+        OidcEvent::Banned { user, identity: who } => Event::Banned { user: user.into(), identity: identity(&who) },
+        OidcEvent::PeopleMoved { from, provider, issuer } => {
+            Event::PeopleMoved { from: from.into(), provider: provider.into(), issuer: issuer.into() }
+        }
+        OidcEvent::JobAdmitted { user, token, seat_types, .. } => Event::JobAdmitted {
+            user: user.into(),
+            token,
+            seat_types: seat_types.into_iter().map(String::from).collect(),
+        },
+        OidcEvent::LoginLapsed { user, token, until } => {
+            Event::LoginLapsed { user: user.into(), token, until: until.into() }
+        }
     }
 }
 

@@ -3,65 +3,49 @@
 //! A trust rule lets a job sign in as an existing user. A group link gives people an account of their own, and a place
 //! in a user group. The accepting node verifies the ID token; the token itself never reaches the log.
 
+pub mod people;
 pub mod sign_in;
-
-use std::collections::BTreeMap;
+mod trust;
 
 use serde::{Deserialize, Serialize};
 
 use self::sign_in::SignIn;
+pub use self::trust::TrustRule;
 use super::right::check_within_own;
 use super::user::{Right, TokenKind};
-use super::{check_not_above, check_roles, find_user, user_group};
+use super::{check_roles, derived, user_group};
 use crate::domain::command::{CommandKind, Intent};
 use crate::domain::event::Event;
-use crate::domain::name::{Map, Name, Set, check_name, check_range, check_text, shortened};
+use crate::domain::name::{Map, Name, Set, blake3, check_name, check_range, check_text};
 use crate::domain::pool_owner;
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::time::Moment;
 
 /// Maximum number of trust rules of one user, and of links of one user group.
 pub const MAX_RULES_PER_OBJECT: usize = 1_000;
 /// Maximum number of trust rules in the cluster, and of links. A sign-in visits all of them.
 const MAX_RULES: usize = 20_000;
-/// Maximum number of claims in a trust rule.
-const MAX_CLAIMS: usize = 20;
 /// Maximum length of a claim's name or value, in characters.
 pub const MAX_CLAIM_CHARS: usize = 500;
 /// Maximum lifetime of a person's API token. Nobody tells the cluster that a person has left, so this bounds how long
 /// they keep access.
 pub const MAX_PERSONAL_TOKEN_MS: u64 = 30 * 24 * 3_600_000;
-/// Claims that say nothing about who holds a token.
-const COMMON_CLAIMS: [&str; 5] = ["iss", "aud", "exp", "nbf", "iat"];
 
-/// Admits the ID tokens of a provider that have all of these claims, with exactly these values.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TrustRule {
-    pub provider: Name,
-    pub claims: BTreeMap<Name, Name>,
-}
+/// A hash of a claim or a group. It lets a later rule or link be matched, without storing what the provider has said.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Fingerprint([u8; 8]);
 
-impl TrustRule {
-    /// Returns the label of the logins that this rule admits, which identifies them when the rule is removed.
-    #[must_use]
-    pub fn label(&self) -> Name {
-        let claims: String = self.claims.iter().map(|(name, value)| format!(" {name}={value}")).collect();
-        shortened(&format!("{}{claims}", self.provider))
+impl Fingerprint {
+    fn of(parts: &[&str]) -> Fingerprint {
+        let hash = blake3(&[parts.join("\0").as_bytes()]);
+        Fingerprint(std::array::from_fn(|at| hash[at]))
     }
 
-    /// Validates the rule.
-    ///
-    /// # Errors
-    /// Fails if a name or value is invalid, or if the rule would admit every token of its provider.
-    pub fn check(&self) -> Result<(), Refusal> {
-        check_name("provider", &self.provider)?;
-        if self.claims.keys().all(|name| COMMON_CLAIMS.contains(&name.trim_start_matches('/'))) {
-            return Err(OidcRefusal::NoClaims.into());
-        }
-        check_range("claims", self.claims.len() as u64, 1, MAX_CLAIMS as u64)?;
-        self.claims
-            .iter()
-            .try_for_each(|(name, value)| check_claim("claim", name).and(check_claim("claim value", value)))
+    #[must_use]
+    pub fn of_claim(provider: &str, name: &str, value: &str) -> Fingerprint {
+        Fingerprint::of(&[provider, &trust::canonical(name), value])
     }
 }
 
@@ -83,11 +67,18 @@ impl GroupLink {
 }
 
 /// The holder of an ID token. The issuer and the subject identify them; the provider is only the nodes' name for it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
     pub provider: Name,
     pub issuer: Name,
     pub subject: Name,
+}
+
+/// What a provider said when a person last signed in.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Voucher {
+    pub at: Moment,
+    pub groups: Vec<Fingerprint>,
 }
 
 /// Commands about OpenID Connect. New variants go at the end.
@@ -99,24 +90,36 @@ pub enum OidcCommand {
     SetLinks { group: Name, links: Vec<GroupLink> },
     /// Creates a login for the actor.
     SignIn(Box<SignIn>),
+    /// Like `SetTrust`, and says which rules are broad on purpose. This and all later variants require rules version 9.
+    SetMarkedTrust { user: Name, rules: Vec<TrustRule>, intended: Vec<TrustRule> },
+    /// Makes an existing account a person's.
+    Attach { user: Name, identity: Box<Identity> },
+    /// Moves all people of the issuer `from` to another one.
+    MovePeople { from: Name, provider: Name, issuer: Name },
 }
 
 impl OidcCommand {
     pub(super) const fn kind(&self) -> CommandKind {
         match self {
-            OidcCommand::SetTrust { .. } => CommandKind::SetTrust,
+            OidcCommand::SetTrust { .. } | OidcCommand::SetMarkedTrust { .. } => CommandKind::SetTrust,
+            OidcCommand::Attach { .. } => CommandKind::AttachIdentity,
+            OidcCommand::MovePeople { .. } => CommandKind::MovePeople,
             OidcCommand::SetLinks { .. } => CommandKind::SetLinks,
             OidcCommand::SignIn(_) => CommandKind::SignIn,
         }
     }
 
-    /// Returns true if the command adds a rule or a link, which is as good as creating a credential.
+    /// Returns true if the command adds a rule, a link or an identity, which is as good as creating a credential.
     #[must_use]
     pub fn grants_access(&self, state: &State) -> bool {
         let oidc = &state.accounts.oidc;
         match self {
             OidcCommand::SetTrust { user, rules } => !is_subset(rules, &oidc.rules_of(user)),
             OidcCommand::SetLinks { group, links } => !is_subset(links, &oidc.links_of(group)),
+            OidcCommand::SetMarkedTrust { user, rules, intended } => {
+                !is_subset(rules, &oidc.rules_of(user)) || !is_subset(intended, &oidc.intended_of(user))
+            }
+            OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. } => true,
             OidcCommand::SignIn(_) => false,
         }
     }
@@ -133,16 +136,34 @@ pub enum OidcEvent {
     PersonSet { user: Name, identity: Option<Identity> },
     /// An ID token was exchanged for a login. This changes nothing; it tells an auditor who signed in.
     SignedIn { user: Name, identity: Identity },
+    /// These of a user's rules are broad on purpose. This and all later variants exist since rules version 9.
+    TrustMarked { user: Name, rules: Vec<TrustRule> },
+    /// A provider has vouched for a person.
+    Vouched { user: Name, voucher: Voucher },
+    /// A disabled person has lost their account, and gets no new one.
+    Banned { user: Name, identity: Identity },
+    /// All people and bans of the issuer `from` were moved to another one.
+    PeopleMoved { from: Name, provider: Name, issuer: Name },
+    /// A job's login has these sorted claims, and has announced that it needs a seat of each of these types.
+    JobAdmitted { user: Name, token: u64, claims: Vec<Fingerprint>, seat_types: Vec<Name> },
+    /// A job's login has expired, and is kept for its seats.
+    LoginLapsed { user: Name, token: u64, until: Moment },
 }
 
 impl OidcEvent {
-    /// Returns the user or user group that the event is about.
+    /// Returns the user, user group or provider that the event is about.
     #[must_use]
     pub const fn object(&self) -> &Name {
         match self {
             OidcEvent::TrustSet { user: name, .. }
             | OidcEvent::LinksSet { group: name, .. }
             | OidcEvent::PersonSet { user: name, .. }
+            | OidcEvent::TrustMarked { user: name, .. }
+            | OidcEvent::Vouched { user: name, .. }
+            | OidcEvent::Banned { user: name, .. }
+            | OidcEvent::JobAdmitted { user: name, .. }
+            | OidcEvent::LoginLapsed { user: name, .. }
+            | OidcEvent::PeopleMoved { provider: name, .. }
             | OidcEvent::SignedIn { user: name, .. } => name,
         }
     }
@@ -169,6 +190,12 @@ pub enum OidcRefusal {
     PersonalAccount { user: Name },
     /// The change would leave only administrators who depend on a provider.
     LastPassword { user: Name },
+    /// The change would leave nobody who has all rights and needs no provider.
+    LastFullAdministrator { user: Name },
+    /// The person's earlier account was disabled.
+    Banned,
+    /// The identity already belongs to this account.
+    IdentityInUse { user: Name },
 }
 
 impl From<OidcRefusal> for Refusal {
@@ -187,6 +214,11 @@ pub struct Oidc {
     people: Map<Name, Identity>,
     /// User names by issuer and subject.
     by_subject: Map<(Name, Name), Name>,
+    /// The rules that are broad on purpose, by user.
+    intended: Map<Name, Set<TrustRule>>,
+    vouchers: Map<Name, Voucher>,
+    /// The disabled people who no longer have an account, and the name that it had.
+    bans: Map<Identity, Name>,
 }
 
 impl Oidc {
@@ -198,6 +230,29 @@ impl Oidc {
     #[must_use]
     pub fn links_of(&self, group: &str) -> Set<GroupLink> {
         self.links.get(group).cloned().unwrap_or_default()
+    }
+
+    /// Returns the rules of a user that are marked as broad on purpose.
+    #[must_use]
+    pub fn intended_of(&self, user: &str) -> Set<TrustRule> {
+        self.intended.get(user).cloned().unwrap_or_default()
+    }
+
+    /// Returns the broad rules of a user that nobody has marked as intended.
+    pub fn unintended_of(&self, user: &str) -> impl Iterator<Item = &TrustRule> + use<'_> {
+        let intended = self.intended_of(user);
+        self.trust.get(user).into_iter().flatten().filter(move |rule| rule.is_broad() && !intended.contains(*rule))
+    }
+
+    /// Returns when a person last signed in, unless that was before rules version 9.
+    #[must_use]
+    pub fn vouched_at(&self, user: &str) -> Option<Moment> {
+        self.vouchers.get(user).map(|voucher| voucher.at)
+    }
+
+    /// Returns the identities of all people, including the banned ones.
+    pub fn identities(&self) -> impl Iterator<Item = &Identity> {
+        self.people.values().chain(self.bans.keys())
     }
 
     /// Returns the person that an account belongs to, or `None` for an ordinary account.
@@ -219,20 +274,51 @@ impl Oidc {
         let links = self.links.clone().into_iter();
         let links = links.map(|(group, links)| OidcEvent::LinksSet { group, links: Vec::from_iter(links) });
         let people = self.people.clone().into_iter();
-        trust.chain(links).chain(people.map(|(user, identity)| OidcEvent::PersonSet { user, identity: Some(identity) }))
+        let people = people.map(|(user, identity)| OidcEvent::PersonSet { user, identity: Some(identity) });
+
+        let marks = self.intended.clone().into_iter();
+        let marks = marks.map(|(user, rules)| OidcEvent::TrustMarked { user, rules: Vec::from_iter(rules) });
+        let vouchers = self.vouchers.clone().into_iter().map(|(user, voucher)| OidcEvent::Vouched { user, voucher });
+        let bans = self.bans.clone().into_iter().map(|(identity, user)| OidcEvent::Banned { user, identity });
+        trust.chain(links).chain(people).chain(marks).chain(vouchers).chain(bans)
     }
 
     pub(in crate::domain) fn apply(&mut self, event: &OidcEvent) {
         match event {
-            OidcEvent::TrustSet { user, rules } => replace(&mut self.trust, user, rules),
+            OidcEvent::TrustSet { user, rules } => {
+                replace(&mut self.trust, user, rules);
+                let marked = Vec::from_iter(self.intended_of(user).intersection(self.rules_of(user)));
+                replace(&mut self.intended, user, &marked);
+            }
             OidcEvent::LinksSet { group, links } => replace(&mut self.links, group, links),
-            OidcEvent::PersonSet { user, identity } => self.set_person(user, identity.as_ref()),
-            OidcEvent::SignedIn { .. } => {}
+            OidcEvent::PersonSet { user, identity } => {
+                self.vouchers.remove(user);
+                self.set_person(user, identity.as_ref());
+                identity.iter().for_each(|identity| _ = self.bans.remove(identity));
+            }
+            OidcEvent::TrustMarked { user, rules } => replace(&mut self.intended, user, rules),
+            OidcEvent::Vouched { user, voucher } => _ = self.vouchers.insert(user.clone(), voucher.clone()),
+            OidcEvent::Banned { user, identity } => _ = self.bans.insert(identity.clone(), user.clone()),
+            OidcEvent::PeopleMoved { from, provider, issuer } => self.move_people(from, provider, issuer),
+            OidcEvent::SignedIn { .. } | OidcEvent::JobAdmitted { .. } | OidcEvent::LoginLapsed { .. } => {}
+        }
+    }
+
+    fn move_people(&mut self, from: &Name, provider: &Name, issuer: &Name) {
+        let moved = |old: Identity| Identity { provider: provider.clone(), issuer: issuer.clone(), ..old };
+        for (user, identity) in self.people.clone().into_iter().filter(|(_, identity)| identity.issuer == *from) {
+            self.set_person(&user, Some(&moved(identity)));
+        }
+        for (identity, user) in self.bans.clone().into_iter().filter(|(identity, _)| identity.issuer == *from) {
+            self.bans.remove(&identity);
+            self.bans.insert(moved(identity), user);
         }
     }
 
     pub(super) fn remove_user(&mut self, user: &Name) {
         self.trust.remove(user);
+        self.intended.remove(user);
+        self.vouchers.remove(user);
         self.set_person(user, None);
     }
 
@@ -244,6 +330,15 @@ impl Oidc {
             self.by_subject.insert((identity.issuer.clone(), identity.subject.clone()), user.clone());
             self.people.insert(user.clone(), identity.clone());
         }
+    }
+}
+
+pub(in crate::domain) fn evolve(state: &mut State, event: &OidcEvent) {
+    state.accounts.oidc.apply(event);
+    if let OidcEvent::JobAdmitted { token, claims, seat_types, .. } = event {
+        derived::job_admitted(state, *token, claims, seat_types);
+    } else if let OidcEvent::LoginLapsed { token, until, .. } = event {
+        derived::login_lapsed(state, *token, *until);
     }
 }
 
@@ -277,35 +372,22 @@ fn check_count<T: Ord + Clone>(what: &str, all: &Map<Name, Set<T>>, name: &Name,
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &OidcCommand) -> Result<Vec<Event>, Refusal> {
     match command {
-        OidcCommand::SetTrust { user, rules } => set_trust(state, intent, user, rules),
+        OidcCommand::SetTrust { user, rules } => trust::set(state, intent, user, rules, None),
         OidcCommand::SetLinks { group, links } => set_links(state, intent, group, links),
         OidcCommand::SignIn(request) => sign_in::decide(state, intent, request),
+        OidcCommand::SetMarkedTrust { .. } | OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. }
+            if !state.rules.tracks_access() =>
+        {
+            Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() })
+        }
+        OidcCommand::SetMarkedTrust { user, rules, intended } => trust::set(state, intent, user, rules, Some(intended)),
+        OidcCommand::Attach { user, identity } => people::attach(state, intent, user, identity),
+        OidcCommand::MovePeople { from, provider, issuer } => people::move_all(state, intent, from, provider, issuer),
     }
 }
 
-/// Replaces a user's rules, and ends the logins that the removed ones admitted.
-fn set_trust(state: &State, intent: &Intent, user: &Name, rules: &[TrustRule]) -> Result<Vec<Event>, Refusal> {
-    check_not_above(state, intent, user, find_user(state, user)?)?;
-    if pool_owner::owned_by(state, user).next().is_some() {
-        check_within_own(state, &intent.actor, &[Right::View])?;
-    }
-    check_count("trust rules", &state.accounts.oidc.trust, user, rules.len())?;
-    rules.iter().try_for_each(TrustRule::check)?;
-    let (before, after): (_, Set<TrustRule>) = (state.accounts.oidc.rules_of(user), rules.iter().cloned().collect());
-    if before == after {
-        return Ok(Vec::new());
-    }
-    check_not_personal(state, user)?;
-    let removed: Set<Name> = before.iter().filter(|rule| !after.contains(*rule)).map(TrustRule::label).collect();
-    let logins = state.accounts.tokens.of_user(user).filter(|token| token.kind == TokenKind::Job);
-    let ids: Vec<u64> = logins.filter(|token| removed.contains(&token.label)).map(|token| token.id).collect();
-    let mut events = vec![OidcEvent::TrustSet { user: user.clone(), rules: Vec::from_iter(after) }.into()];
-    events.extend((!ids.is_empty()).then_some(Event::TokensEnded { ids }));
-    Ok(events)
-}
-
-/// Replaces a group's links. If one is removed, the people of its provider leave the group. Those whom another link
-/// admits rejoin at their next sign-in.
+/// Replaces a group's links. If one is removed, the people of its provider leave the group, unless another link is
+/// known to admit them.
 fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -> Result<Vec<Event>, Refusal> {
     let oidc = &state.accounts.oidc;
     let group = user_group::find_group(state, name)?;
@@ -321,10 +403,16 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     }
     let removed: Set<Name> =
         before.iter().filter(|link| !after.contains(*link)).map(|link| link.provider.clone()).collect();
-    let leaves = |user: &&Name| oidc.person(user).is_some_and(|person| removed.contains(&person.provider));
+    let remaining = people::Links::new(&after);
+    let leaves = |user: &&Name| {
+        oidc.person(user).is_some_and(|person| removed.contains(&person.provider))
+            && remaining.admit(state, user) != Some(true)
+    };
     let left: Vec<Name> = group.members.iter().filter(leaves).cloned().collect();
-    let mut events = vec![OidcEvent::LinksSet { group: name.clone(), links: Vec::from_iter(after) }.into()];
+
+    let mut events = vec![OidcEvent::LinksSet { group: name.clone(), links: after.iter().cloned().collect() }.into()];
     events.extend((!left.is_empty()).then(|| Event::UserGroupMembers { name: name.clone(), joined: Vec::new(), left }));
+    events.extend(people::end_unlinked(state, name, &after));
     Ok(events)
 }
 

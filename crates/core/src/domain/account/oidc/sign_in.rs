@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{GroupLink, Identity, OidcEvent, OidcRefusal, TrustRule, check_claim};
+use super::{Fingerprint, GroupLink, Identity, OidcEvent, OidcRefusal, TrustRule, Voucher, check_claim, people};
 use crate::domain::account::right::live_user;
 use crate::domain::account::user::{Token, TokenKind, User};
 use crate::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_GROUPS_PER_USER};
@@ -11,14 +11,18 @@ use crate::domain::account::{MAX_TOKENS, MAX_USERS, TokenRequest, check_not_syst
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::evolve;
-use crate::domain::name::{Hash, Name, Set, check_new_name, check_range};
+use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, Set, check_new_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// Maximum number of job logins of one user. A whole fleet may share a user. At the limit, a new login evicts the oldest.
+/// Maximum number of job logins of one user. A whole fleet may share a user. At the limit, a new login evicts the oldest
+/// one that has no seat.
 pub const MAX_JOB_LOGINS_PER_USER: usize = 50_000;
 /// Jobs can sign in only while the cluster has fewer tokens than this, so that there is always room for other logins.
 const MAX_TOKENS_FOR_JOBS: usize = MAX_TOKENS / 2;
+/// Maximum number of seat types that a job announces when it signs in.
+const MAX_ANNOUNCED_TYPES: u64 = 100;
 
 /// A sign-in with an ID token that the accepting node has verified.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,8 +38,10 @@ pub struct SignIn {
 pub enum Holder {
     /// A job whose token has the claims of this rule.
     Job(TrustRule),
-    /// A person in these groups of the provider. Groups that no link names are left out.
+    /// A person in these groups of the provider. Groups that no link names may be left out.
     Person(Vec<Name>),
+    /// Like `Job`, with all claims of the token, and the seat types that the job will ask for (since rules version 9).
+    DescribedJob { rule: TrustRule, claims: Vec<Fingerprint>, seat_types: Vec<Name> },
 }
 
 pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result<Vec<Event>, Refusal> {
@@ -43,6 +49,19 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result
     match &request.holder {
         Holder::Job(rule) => job(state, &intent.actor.user, request, rule),
         Holder::Person(groups) => person(state, intent, request, groups),
+        Holder::DescribedJob { rule, claims, seat_types } => {
+            check_range("seat types", seat_types.len() as u64, 0, MAX_ANNOUNCED_TYPES)?;
+            seat_types.iter().try_for_each(|name| check_text("seat type", name, MAX_NAME_CHARS))?;
+
+            let user = intent.actor.user.clone();
+            let mut events = job(state, &user, request, rule)?;
+            if state.rules.tracks_access() {
+                let claims = Vec::from_iter(claims.iter().copied().collect::<Set<Fingerprint>>());
+                let token = state.accounts.next_token;
+                events.insert(1, OidcEvent::JobAdmitted { user, token, claims, seat_types: seat_types.clone() }.into());
+            }
+            Ok(events)
+        }
     }
 }
 
@@ -61,7 +80,9 @@ fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result
     }
     let mut events = vec![signed_in(user, request)];
     if tokens.job_logins_of(user) >= MAX_JOB_LOGINS_PER_USER {
-        let oldest = tokens.of_user(user).find(|token| token.kind == TokenKind::Job);
+        let oldest = tokens
+            .of_user(user)
+            .find(|token| token.kind == TokenKind::Job && !state.accounts.derived.has_seats(token.id));
         events.extend(oldest.map(|oldest| Event::TokensEnded { ids: vec![oldest.id] }));
     } else if tokens.len() >= MAX_TOKENS_FOR_JOBS {
         return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS_FOR_JOBS as u64 });
@@ -92,7 +113,10 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
         Some(known) if known == user => Vec::new(),
         Some(_) => return Err(OidcRefusal::NotTrusted { user: user.clone() }.into()),
         None if linked.is_empty() => return Err(OidcRefusal::NoLinkedGroup.into()),
-        None => vec![new_account(state, user)?],
+        None => {
+            people::check_not_banned(state, identity)?;
+            vec![new_account(state, user)?]
+        }
     };
     if oidc.person(user) != Some(identity) {
         events.push(OidcEvent::PersonSet { user: user.clone(), identity: Some(identity.clone()) }.into());
@@ -101,6 +125,10 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     if linked.is_empty() {
         let ids: Vec<u64> = state.accounts.tokens.of_user(user).map(|token| token.id).collect();
         events.extend((!ids.is_empty()).then_some(Event::TokensEnded { ids }));
+        if let Some(last) = oidc.vouchers.get(user).filter(|last| !last.groups.is_empty()) {
+            let voucher = Voucher { at: last.at, groups: Vec::new() };
+            events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
+        }
         return if events.is_empty() { Err(OidcRefusal::NoLinkedGroup.into()) } else { Ok(events) };
     }
     license::check_seats(state, &events)?;
@@ -109,6 +137,11 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     if live_user(&after, user).is_none() {
         return Err(OidcRefusal::NotTrusted { user: user.clone() }.into());
     }
+    if state.rules.tracks_access() {
+        let voucher = Voucher { at: state.now, groups: groups.iter().map(|group| Fingerprint::of(&[group])).collect() };
+        events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
+    }
+
     let groups = after.accounts.user_groups.of_user(user).count();
     check_range("groups of a user", groups as u64, 0, MAX_GROUPS_PER_USER as u64)?;
     let (label, ttl_ms) = (&identity.provider, state.settings.session_ms);

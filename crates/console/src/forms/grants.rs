@@ -1,0 +1,96 @@
+//! Trust rules and group links as lines of text: `gitlab: project_id=42 ref=main` and `corp: License Admins`.
+
+use std::collections::BTreeMap;
+
+use quartermaster_api::api::truncate;
+use serde_json::{Value, json};
+
+use crate::api::plain;
+
+/// Writes text as a JSON string if it could not be read back otherwise.
+fn word(text: &str, separators: &[char]) -> String {
+    let is_plain = !text.contains(separators) && !text.starts_with('"') && text.trim() == text;
+    if is_plain { text.to_owned() } else { json!(text).to_string() }
+}
+
+/// Reads one word, and the separator after it unless the text ends there.
+fn read_word(text: &mut &str, separator: char) -> Option<String> {
+    let rest = text.trim_start();
+    if !rest.starts_with('"') {
+        let (word, after) = rest.split_once(separator).unwrap_or((rest, ""));
+        *text = after;
+        return Some(word.trim_end().to_owned()).filter(|word| !word.is_empty());
+    }
+
+    let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
+    let word = strings.next()?.ok()?;
+    let after = &rest[strings.byte_offset()..];
+    *text = if after.is_empty() { after } else { after.strip_prefix(separator)? };
+    Some(word)
+}
+
+/// Formats a rule or a link.
+pub(super) fn line(grant: &Value) -> String {
+    let mut line = format!("{}:", word(&plain(&grant["provider"]), &[':']));
+    for (name, value) in grant["claims"].as_object().into_iter().flatten() {
+        line += &format!(" {}={}", word(name, &[' ', '=']), word(&plain(value), &[' ']));
+    }
+    if let Some(group) = grant["group"].as_str() {
+        line += &format!(" {}", word(group, &[]));
+    }
+    line
+}
+
+fn rule(mut line: &str) -> Option<Value> {
+    let provider = read_word(&mut line, ':')?;
+    let mut claims = BTreeMap::new();
+    while claims.is_empty() || !line.is_empty() {
+        let is_quoted = line.trim_start().starts_with('"');
+        let name = read_word(&mut line, '=').filter(|name| is_quoted || !name.contains(' '))?;
+        if claims.insert(name, read_word(&mut line, ' ')?).is_some() {
+            return None;
+        }
+    }
+    Some(json!({"provider": provider, "claims": claims}))
+}
+
+fn link(mut line: &str) -> Option<Value> {
+    Some(json!({"provider": read_word(&mut line, ':')?, "group": read_word(&mut line, '\n')?}))
+}
+
+fn parse(text: &str, one: fn(&str) -> Option<Value>, expected: &str) -> Result<Value, String> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines
+        .map(|line| one(line).ok_or_else(|| format!("invalid line `{}`: expected {expected}", truncate(line))))
+        .collect()
+}
+
+pub(super) fn rules(text: &str) -> Result<Value, String> {
+    parse(text, rule, "PROVIDER: CLAIM=VALUE CLAIM=VALUE, with each claim only once")
+}
+
+pub(super) fn links(text: &str) -> Result<Value, String> {
+    parse(text, link, "PROVIDER: GROUP")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_round_trip_whatever_their_text() {
+        for text in ["42", "a b", "a=b", "repo:x/y:ref", "\"q\" r=1", " padded ", "back\\slash"] {
+            let rule = json!({"provider": "ci", "claims": {text: text, "z": "1"}});
+            assert_eq!(rules(&line(&rule)), Ok(json!([rule])));
+            let link = json!({"provider": "corp", "group": text});
+            assert_eq!(links(&line(&link)), Ok(json!([link])));
+        }
+    }
+
+    #[test]
+    fn unclear_rules_are_rejected() {
+        for text in ["ci", "ci:", "ref=main", "ci: a", "ci: a=", "ci: a=1 a=2", "ci: a=1 and b=2", "ci: a=\"1"] {
+            assert!(rules(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Ensures that somebody can still manage the whole cluster while every identity provider is down (since rules version 9).
+
+use super::oidc::{OidcCommand, OidcRefusal};
+use super::right::has_right;
+use super::user::{Credential, Right, TokenKind, UserCommand};
+use crate::domain::command::{CommandKind, Intent};
+use crate::domain::event::Event;
+use crate::domain::evolve;
+use crate::domain::name::Name;
+use crate::domain::refusal::Refusal;
+use crate::domain::state::State;
+
+/// Returns the enabled users who have all rights and are not people from a provider.
+fn local_administrators(state: &State) -> impl Iterator<Item = &Name> {
+    let is_full = |name: &&Name| Right::ALL.iter().rev().all(|right| has_right(state, name, *right));
+    state.accounts.users.keys().filter(|name| state.accounts.oidc.person(name).is_none()).filter(is_full)
+}
+
+/// Returns true if the actor has shown that they know their password.
+fn used_password(state: &State, intent: &Intent) -> bool {
+    match intent.actor.credential {
+        Credential::Password { .. } => true,
+        Credential::Token { id, .. } => {
+            state.accounts.tokens.get(id).is_some_and(|token| token.kind == TokenKind::Session)
+        }
+        Credential::System | Credential::IdToken => false,
+    }
+}
+
+/// Refuses the events of any account command if they would remove the last local administrator.
+pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, events: &[Event]) -> Result<(), Refusal> {
+    // These commands take no right and no password away, and some of them are too frequent to visit all users.
+    let is_harmless = matches!(command, UserCommand::Oidc(OidcCommand::SignIn(_)) | UserCommand::RecordTokenUse { .. })
+        || matches!(
+            command.kind(),
+            CommandKind::CreateToken
+                | CommandKind::RevokeToken
+                | CommandKind::LockOut
+                | CommandKind::SetTrust
+                | CommandKind::CreateUser
+        );
+    if is_harmless {
+        return Ok(());
+    }
+    let mut after = state.clone();
+    events.iter().for_each(|event| evolve(&mut after, event));
+
+    // An account with trust rules is meant for jobs, and probably nobody knows its password. It does not replace one
+    // without them, but is itself protected if there is no other.
+    let has_known_password = |name: &&Name| {
+        !after.accounts.oidc.trust.contains_key(*name) || (**name == intent.actor.user && used_password(state, intent))
+    };
+    let best = local_administrators(state).find(|name| !state.accounts.oidc.trust.contains_key(*name));
+    let Some(user) = best.or_else(|| local_administrators(state).next()) else { return Ok(()) };
+    if local_administrators(&after).any(|name| best.is_none() || has_known_password(&name)) {
+        return Ok(());
+    }
+    Err(OidcRefusal::LastFullAdministrator { user: user.clone() }.into())
+}
