@@ -3,10 +3,12 @@
 use std::fs;
 use std::sync::{Arc, Mutex};
 
-use quartermaster_testkit::{MockServer, Reaction, wait_for_text};
+use quartermaster_testkit::{MockServer, Reaction, assert_contains, exchange, wait_for_text};
 
 use crate::agent_process::Agent;
+use crate::config::{apply, export};
 use crate::harness::Cluster;
+use crate::node::quartermaster;
 
 /// A shipper's metrics endpoint, which requires the bearer token `secret`.
 struct Shipper {
@@ -29,6 +31,18 @@ impl Shipper {
 
     fn expose(&self, web: u64, shop: u64) {
         let body = format!("bytes_total{{team=\"web\"}} {web}\nbytes_total{{team=\"shop\"}} {shop}\n");
+        self.respond(&body);
+    }
+
+    /// Returns the table for an agent's configuration.
+    fn counter(&self, cluster: &Cluster) -> String {
+        let token = cluster.path("token.txt");
+        fs::write(&token, "secret\n").expect("written");
+        let url = &self.server.url;
+        format!("[[counter]]\nurl = '{url}'\nmetric = 'bytes_total'\nslave_label = 'team'\ntoken_file = {token:?}\n")
+    }
+
+    fn respond(&self, body: &str) {
         *self.reaction.lock().expect("not poisoned") = Reaction::respond(200, body);
     }
 
@@ -52,14 +66,12 @@ fn a_team_that_uses_up_its_quota_is_closed_until_the_quota_is_raised() {
     for team in ["web", "shop"] {
         cluster.run(&format!("pool create {team} --quota 1000 --slave {team}@*")).succeeds();
     }
-    let [token, file, changes] = ["token.txt", "teams.csv", "changes"].map(|name| cluster.path(name));
-    fs::write(&token, "secret\n").expect("written");
+    let [file, changes] = ["teams.csv", "changes"].map(|name| cluster.path(name));
     // The command fails on its first run.
     let tables = format!(
-        "[[counter]]\nurl = '{}/metrics'\nmetric = 'bytes_total'\nslave_label = 'team'\ntoken_file = {token:?}\n\
-         [gate]\nfile = {file:?}\ncheck_interval_ms = 100\n\
+        "{}[gate]\nfile = {file:?}\ncheck_interval_ms = 100\n\
          command = ['/bin/sh', '-c', 'test -e $0 && cat >> $0 || ! touch $0', {changes:?}]",
-        shipper.server.url
+        shipper.counter(&cluster)
     );
     let mut agent = Agent::with_settings(&cluster, None, &tables);
     shipper.expose(5_000, 5_000);
@@ -102,4 +114,86 @@ fn an_agent_that_only_watches_files_says_that_its_pool_is_over() {
     let row: Vec<&str> = status.lines().last().expect("a table").split_whitespace().collect();
     assert_eq!(row[..6], ["web", "over", "2", "KB", "1", "KB"], "{status}");
     assert_eq!(row[8..], ["UTC"], "the reset time is a date, a time and a zone: {status}");
+}
+
+#[test]
+fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
+    let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
+    cluster.run("pool create web --quota 1000 --slave web@* --warn-only").succeeds().prints_to_stderr("version 0.4");
+    let tables = format!(
+        "ephemeral = true\n{}[gate]\nfile = {:?}\ncheck_interval_ms = 100\nclose_at = '50%'",
+        shipper.counter(&cluster),
+        cluster.path("teams.csv")
+    );
+    let mut agent = Agent::with_settings(&cluster, None, &tables);
+    let wait_for_output = |command, expected| wait_for_text(expected, || cluster.run(command).stdout());
+    shipper.expose(0, 0);
+    agent.start();
+    agent.wait_for_status("/counters/0/series", "2");
+    shipper.expose(600, 1);
+    wait_for_output("pool list", "near (warn only)");
+
+    apply(&cluster, "pools.web.warn_only = false", "--yes").succeeds();
+    for command in ["pool list", "pool list -o csv", "pool show web", "usage headroom", "message list", "status"] {
+        wait_for_output(command, "closed until 2");
+    }
+    wait_for_output("journal tail --kind change_gate -o json", "closed");
+
+    cluster.run("pool open web --until 2h").succeeds().prints_to_stderr("version 0.4");
+    wait_for_output("pool list", "open until 2");
+    assert_contains(&read(&cluster, "teams.csv"), "web,open,0");
+    cluster.run("pool open web --cancel").succeeds();
+    wait_for_output("agent list", "web");
+
+    agent.stop().succeeds();
+    cluster.run("agent list").succeeds().prints("no agents found");
+    cluster.run("pool list").does_not_print("closed");
+}
+
+#[test]
+fn config_apply_sets_the_thresholds() {
+    let cluster = Cluster::licensed(1);
+    let file = "[pools.web]\nquota = 1000\nclose_at = '80%'\nwarn_only = true";
+    apply(&cluster, file, "--yes").succeeds().prints_to_stderr("version 0.4");
+    apply(&cluster, file, "--check").succeeds();
+    assert_contains(&export(&cluster), "near_at = \"72%\"\nclose_at = \"80%\"\nwarn_only = true");
+    apply(&cluster, "pools.web.near_at = '85%'", "--yes").fails().prints("nothing was changed");
+}
+
+#[test]
+fn a_failing_counter_is_visible_in_the_cluster_and_on_the_probe_port() {
+    let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
+    let tables = format!("metrics_listen = '127.0.0.1:0'\n{}", shipper.counter(&cluster));
+    let mut agent = Agent::with_settings(&cluster, None, &tables);
+    agent.start();
+    let metrics = || cluster.request(0, "GET", "/metrics", b"").expect("a response").text();
+    wait_for_text("quartermaster_agent_problem{host=\"h\",problem=\"counter\"} 1", metrics);
+
+    let log = agent.log_text();
+    let address = log.split("\"address\":\"").nth(1).and_then(|rest| rest.split('"').next()?.parse().ok());
+    let get = |path| exchange(address.expect(&log), "GET", path, "", b"").expect("a response");
+    assert_eq!(["/livez", "/readyz", "/other"].map(|path| get(path).status), [200, 503, 404]);
+    assert_contains(&get("/metrics").text(), "quartermaster_agent_failing_counters 1\n");
+
+    shipper.respond("");
+    wait_for_text("null", || cluster.get(0, "/api/v1/agents")["items"][0]["counter_problem"].to_string());
+    assert_eq!(get("/readyz").status, 200);
+    agent.stop().succeeds();
+    cluster.run("agent forget h").succeeds();
+    cluster.run("agent forget h").fails().prints("not found");
+}
+
+#[test]
+fn the_check_shows_teams_pools_and_duplicates_without_counting() {
+    let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
+    cluster.run("pool create sites --quota 1000 --slave web@*").succeeds();
+    let agent = Agent::with_settings(&cluster, None, &shipper.counter(&cluster));
+    let check = || quartermaster("agent check --config").arg(&agent.config).run();
+    check().exits(5).prints("cannot scrape");
+
+    shipper.expose(7, 9);
+    check().succeeds().prints_words("bytes_total{team=\"web\"} web sites 7 B").prints_words("9 B no budget");
+    shipper.respond("bytes_total{team=\"web\"} 1\nbytes_total{team=\"web\"} 2\n");
+    check().exits(5).prints_words("sites 2 B duplicate: 2 samples");
+    assert_eq!((agent.state.exists(), cluster.used("sites")), (false, 0));
 }

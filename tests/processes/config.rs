@@ -112,6 +112,9 @@ fn configuration(numbers: Vec<u64>) -> Value {
         all["pools"][pool] =
             json!({"stack": "enterprise", "quota": quota, "slaves": slaves, "description": format!("d{}", roll(2))});
         all["pools"][pool]["owner"] = json!(groups.get(roll(3)).map_or("", String::as_str));
+        all["pools"][pool]["near_at"] = json!(format!("{}%", 10 * size + 1));
+        all["pools"][pool]["close_at"] = json!(format!("{}.5%", 10 * size + 1));
+        all["pools"][pool]["warn_only"] = json!(size % 2 == 0);
     }
     all["settings"] = json!({"retention_days": 10 + roll(2), "backup_keep": 1 + roll(2)});
     all

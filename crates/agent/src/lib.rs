@@ -32,11 +32,12 @@ mod tests;
 
 pub use agent::Agent;
 pub use budget::record::GateState;
-pub use config::counter::{CounterConfig, CounterSettings};
+pub use config::counter::{CounterConfig, CounterSettings, LabelMatch};
 pub use config::endpoint::OneOrMany;
 pub use config::gate::{GateConfig, GateFormat, GateSettings};
 pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
+pub use counter::check::{CheckedCounters, CheckedSeries, check_counters};
 pub use counter::{CounterStatus, exposition};
 pub use error::AgentError;
 pub use source::status::{flexnet, output as status_output, rlm};

@@ -4,12 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use quartermaster_agent::{self, Agent, AgentSettings, WatchSettings};
-use quartermaster_client::{Client, ClientError};
+use quartermaster_api::fields::pointer;
+use quartermaster_client::{Client, ClientError, Request, types};
 use quartermaster_server::node;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::agent_check::Check;
 use super::print::{self, Field, Kind};
+use super::search::Search;
 use super::{Context, Failure};
 use crate::{times, warnings};
 
@@ -20,6 +23,9 @@ Examples:
       --addr https://n1:8089,https://n2:8089 --ca ca.pem --token-file agent.token
   quartermaster agent --config agent.toml --once
   quartermaster agent status --state-dir state
+  quartermaster agent check --config agent.toml
+  quartermaster agent list
+  quartermaster agent forget node1
 
 Appended bytes are counted exactly once, even across log rotation, truncation, cluster outages and
 crashes. On SIGTERM or SIGINT, the agent reports what it has measured or saves it for the next run.";
@@ -40,6 +46,19 @@ enum AgentSubcommand {
         /// The agent's state directory
         #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
         state_dir: PathBuf,
+    },
+    /// Print each series of an agent's counters with its team and pool, without counting anything
+    Check(Check),
+    /// List the cluster's agents that have counters or a gate
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
+    /// Remove the agents on a host that is gone; a running agent reappears within a minute
+    Forget {
+        /// Host name
+        host: String,
     },
 }
 
@@ -104,6 +123,16 @@ const COUNTERS: [Field; 5] = [
     ("PROBLEM", "/problem", Kind::Plain),
 ];
 
+const AGENTS: [Field; 7] = [
+    ("HOST", pointer!(Agent.host), Kind::Plain),
+    ("LAST SEEN", pointer!(Agent.last_seen), Kind::Time),
+    ("SILENT", pointer!(Agent.silent), Kind::Plain),
+    ("CLOSED", pointer!(Agent.closed_pools), Kind::InlineVec),
+    ("COUNTER PROBLEM", pointer!(Agent.counter_problem), Kind::Plain),
+    ("GATE PROBLEM", pointer!(Agent.gate_problem), Kind::Plain),
+    ("USER", pointer!(Agent.user), Kind::Plain),
+];
+
 /// Formats an agent's status, followed by a table for each of its lists that is not empty.
 fn describe(status: &Value) -> String {
     let mut text = print::lines(status, &[&STATUS[..], &QUOTA_STATUS[..]].concat());
@@ -116,19 +145,46 @@ fn describe(status: &Value) -> String {
 }
 
 impl AgentCommand {
-    pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
-        match self.command {
-            Some(AgentSubcommand::Status { state_dir }) => {
+    /// Returns true if the command runs an agent, which needs its own runtime and signal handlers.
+    pub(super) const fn is_daemon(&self) -> bool {
+        self.command.is_none()
+    }
+
+    /// Returns true if the command is about the agent on this machine, rather than about the cluster.
+    pub(super) const fn is_local(&self) -> bool {
+        !matches!(self.command, Some(AgentSubcommand::List { .. } | AgentSubcommand::Forget { .. }))
+    }
+
+    pub(super) fn run_daemon(self, context: &Context) -> Result<(), Failure> {
+        self.run.run(context)
+    }
+
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        if context.out.is_table() {
+            times::enable();
+        }
+        match self.command.expect("the daemon is started separately") {
+            AgentSubcommand::Status { state_dir } => {
                 let status = serde_json::to_value(quartermaster_agent::status(&state_dir)?);
                 let status = status.map_err(|error| Failure::failed(error.to_string()))?;
                 if context.out.is_table() {
-                    times::enable();
                     context.out.text(&describe(&status))
                 } else {
                     context.out.one(&status, &STATUS)
                 }
             }
-            None => self.run.run(context),
+            AgentSubcommand::Check(check) => check.run(context).await,
+            AgentSubcommand::List { search } => {
+                let request = Request::get(["agents"]).query("all", true);
+                let agents =
+                    search.list(&context.client.connect()?, request, |agent: &types::Agent| vec![&agent.host]).await?;
+                context.out.if_empty("no agents found").list(&agents, &AGENTS)
+            }
+            AgentSubcommand::Forget { host } => {
+                context.client.connect()?.forget_agents(&host).await?;
+                context.out.say(&format!("removed the agents on {host}"));
+                Ok(())
+            }
         }
     }
 }

@@ -4,7 +4,7 @@ use quartermaster_api::csv::{BOM, quoted};
 use serde_json::Value;
 
 use super::list::in_list;
-use super::print::{Field, Kind};
+use super::print::{Field, Kind, gate};
 
 /// Formats the header and a row for each item.
 pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
@@ -33,6 +33,7 @@ fn cell(value: Option<&Value>, kind: Kind) -> String {
         None | Some(Value::Null) => String::new(),
         Some(Value::Array(items)) if kind == Kind::Count => items.len().to_string(),
         Some(Value::Object(entries)) if kind == Kind::Count => entries.len().to_string(),
+        Some(value) if kind == Kind::Gate => gate(value).map(|text| quoted(&text)).unwrap_or_default(),
         Some(Value::String(text)) => quoted(text),
         Some(Value::Array(items)) => {
             let items: Vec<String> =

@@ -2,6 +2,7 @@
 //! error, and the exit code reports the result.
 
 mod agent;
+mod agent_check;
 mod as_of;
 mod backup;
 mod bench;
@@ -38,6 +39,7 @@ mod new_credential;
 mod oidc;
 mod period;
 mod pool;
+mod pool_gate;
 mod position;
 mod print;
 mod prompt;
@@ -216,10 +218,12 @@ impl Command {
     const fn can_preview(&self) -> bool {
         use cluster::ClusterCommand as Cluster;
         use license::LicenseCommand as License;
+        if let Command::Agent(agent) = self {
+            return !agent.is_local();
+        }
         !matches!(
             self,
             Command::Serve(_)
-                | Command::Agent(_)
                 | Command::Bench(_)
                 | Command::Cluster(
                     Cluster::Init(_)
@@ -245,10 +249,12 @@ impl Command {
         use backup::BackupCommand as Backup;
         use cluster::ClusterCommand as Cluster;
         use license::LicenseCommand as License;
+        if let Command::Agent(agent) = self {
+            return !agent.is_local();
+        }
         !matches!(
             self,
             Command::Serve(_)
-                | Command::Agent(_)
                 | Command::Bench(_)
                 | Command::Health(_)
                 | Command::Source(source::SourceCommand::Check { .. })
@@ -338,9 +344,10 @@ impl Cli {
         let is_login = matches!(command, Command::Login(_));
         let client = if command.takes_context() { client.with_context(is_login)? } else { client };
         let context = Context { client, out: Output::new(output) };
-        if let Command::Agent(agent) = command {
-            return agent.run(&context);
-        }
+        let command = match command {
+            Command::Agent(agent) if agent.is_daemon() => return agent.run_daemon(&context),
+            command => command,
+        };
         // `seat take` handles Ctrl-C itself, because it must leave the queue before it exits.
         let handles_signals = matches!(command, Command::Seat(seat::SeatCommand::Take(_)));
         let runtime = runtime()?;
@@ -384,7 +391,8 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> +
 
 async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
-        Command::Serve(_) | Command::Agent(_) => unreachable!("these commands start their own runtime"),
+        Command::Serve(_) => unreachable!("a node starts its own runtime"),
+        Command::Agent(command) => command.run(context).await,
         Command::Status(status) => status.run(context).await,
         Command::Cluster(command) => command.run(context).await,
         Command::Backup(command) => command.run(context).await,

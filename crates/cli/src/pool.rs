@@ -11,6 +11,7 @@ use quartermaster_client::{Client, Request};
 use quartermaster_types::quantity;
 
 use super::list::{self, Names};
+use super::pool_gate::{GateArgs, Open};
 use super::print::{self, Field, Kind, format_cell};
 use super::replay::Replay;
 use super::search::Search;
@@ -25,6 +26,8 @@ Examples:
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
   quartermaster pool edit web --quota 400GB --replay 30d
+  quartermaster pool edit web --close-at 95% --warn-only
+  quartermaster pool open web --until 2h
   quartermaster pool show web -o json
   quartermaster pool delete web";
 
@@ -66,6 +69,8 @@ pub(super) enum PoolCommand {
         #[arg(long, value_name = "GROUP")]
         owner: Option<String>,
         #[command(flatten)]
+        gate: GateArgs,
+        #[command(flatten)]
         replay: Replay,
     },
     /// Change a pool; omitted options are left unchanged
@@ -94,8 +99,12 @@ pub(super) enum PoolCommand {
         #[arg(long)]
         no_owner: bool,
         #[command(flatten)]
+        gate: GateArgs,
+        #[command(flatten)]
         replay: Replay,
     },
+    /// Keep a pool's gate open for a while, even if its budget is spent
+    Open(Open),
     /// Delete a pool
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
@@ -109,7 +118,7 @@ pub(super) enum PoolCommand {
     },
 }
 
-const COLUMNS: [Field; 9] = [
+const COLUMNS: [Field; 10] = [
     ("NAME", pointer!(Pool.name), Kind::Plain),
     ("STACK", pointer!(Pool.stack), Kind::Plain),
     ("QUOTA", pointer!(Pool.quota_bytes), Kind::Quota),
@@ -119,13 +128,16 @@ const COLUMNS: [Field; 9] = [
     ("SLAVES", pointer!(Pool.slaves), Kind::InlineVec),
     ("STATE", pointer!(Pool.state), Kind::Plain),
     ("OWNER", pointer!(Pool.owner), Kind::Plain),
+    ("GATE", pointer!(Pool.gate), Kind::Gate),
 ];
 
 /// The columns of table output, most useful first, because a narrow terminal drops the last ones.
-const TABLE_COLUMNS: [Field; 9] =
-    [COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], COLUMNS[7], COLUMNS[4], COLUMNS[5], COLUMNS[6], COLUMNS[8]];
+const TABLE_COLUMNS: [Field; 10] = [
+    COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], COLUMNS[7], COLUMNS[9], COLUMNS[4], COLUMNS[5], COLUMNS[6],
+    COLUMNS[8],
+];
 
-pub(super) const FIELDS: [Field; 14] = [
+pub(super) const FIELDS: [Field; 18] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
@@ -140,6 +152,10 @@ pub(super) const FIELDS: [Field; 14] = [
     ("Created", pointer!(Pool.created), Kind::Time),
     ("Owner", pointer!(Pool.owner), Kind::Plain),
     ("State", pointer!(Pool.state), Kind::Plain),
+    ("Gate", pointer!(Pool.gate), Kind::Gate),
+    ("Near at", "/gate/near_at", Kind::Plain),
+    ("Close at", "/gate/close_at", Kind::Plain),
+    ("Opened until", "/gate/open_until", Kind::Time),
 ];
 
 impl PoolCommand {
@@ -154,15 +170,47 @@ impl PoolCommand {
                 context.out.if_empty("no pools found").list(&pools, columns)
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
-            PoolCommand::Create { name, stack, quota, slaves, description, owner, replay } => {
+            PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
+                let (near_at, close_at, warn_only) = gate.into_fields();
                 let description = description.unwrap_or_default();
                 let slaves = members(&client, slaves).await?;
-                let request = Request::create_pool(&NewPool { name, stack, quota, slaves, description, owner });
+                let request = Request::create_pool(&NewPool {
+                    name,
+                    stack,
+                    quota,
+                    slaves,
+                    description,
+                    owner,
+                    near_at,
+                    close_at,
+                    warn_only,
+                });
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, owner, no_owner, replay } => {
+            PoolCommand::Edit {
+                name,
+                quota,
+                slaves,
+                append,
+                no_slaves,
+                description,
+                owner,
+                no_owner,
+                gate,
+                replay,
+            } => {
+                let (near_at, close_at, warn_only) = gate.into_fields();
                 let owner = (no_owner || owner.is_some()).then_some(owner);
-                let mut changes = PoolChanges { quota, slaves: None, append_slaves: append, description, owner };
+                let mut changes = PoolChanges {
+                    quota,
+                    slaves: None,
+                    append_slaves: append,
+                    description,
+                    owner,
+                    near_at,
+                    close_at,
+                    warn_only,
+                };
                 if no_slaves || !slaves.is_empty() {
                     changes.slaves = Some(members(&client, slaves).await?);
                 }
@@ -172,6 +220,7 @@ impl PoolCommand {
                 let request = Request::edit_pool(&name, &changes);
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
+            PoolCommand::Open(open) => open.run(context, &client).await,
             PoolCommand::Delete { name, yes, replay } => {
                 context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_requested())?;
                 replay.send_and_say(context, client, Request::delete_pool(&name), &format!("deleted pool {name}")).await

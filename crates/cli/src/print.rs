@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use quartermaster_client::types::Page;
+use quartermaster_client::types::{Page, PoolGate};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::native::rfc3339;
 use quartermaster_server::room;
@@ -58,6 +58,8 @@ pub(super) enum Kind {
     InlineVec,
     /// Multi-line text that users copy, such as a PEM key.
     Lines,
+    /// A pool's gate, formatted as a phrase such as `closed until …`.
+    Gate,
 }
 
 /// A column or a labeled line: its heading, the JSON pointer to its value, and its type.
@@ -224,6 +226,7 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
             text.parse().map_or_else(|_| cell(Some(value), Kind::Plain), times::seconds)
         }
         (Kind::Message, Value::String(text)) if !text.is_empty() => plain(&times::in_text(text)),
+        (Kind::Gate, _) => gate(value).unwrap_or_else(|| "-".to_owned()),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
         (_, Value::String(text)) if text.is_empty() => "-".to_owned(),
@@ -243,6 +246,11 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
         }
         (_, other) => other.to_string(),
     }
+}
+
+/// Describes a pool's gate, if there is anything to say about it.
+pub(super) fn gate(value: &Value) -> Option<String> {
+    serde_json::from_value::<PoolGate>(value.clone()).ok()?.summary(times::minutes)
 }
 
 /// Formats any serializable value for a table cell.

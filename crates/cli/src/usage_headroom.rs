@@ -16,7 +16,7 @@ pub(super) struct HeadroomArgs {
     slaves: Vec<Names>,
 }
 
-const COLUMNS: [Field; 7] = [
+const COLUMNS: [Field; 8] = [
     ("SLAVE", "/slave", Kind::Plain),
     ("POOL", "/pool", Kind::Plain),
     ("STATE", "/state", Kind::Plain),
@@ -24,6 +24,7 @@ const COLUMNS: [Field; 7] = [
     ("QUOTA", "/quota_bytes", Kind::Bytes),
     ("LEFT", "/left_bytes", Kind::Bytes),
     ("RESETS", "/day_ends", Kind::Time),
+    ("GATE", "/gate", Kind::Gate),
 ];
 
 impl HeadroomArgs {
@@ -53,6 +54,6 @@ fn row(headroom: &Headroom, slave: &str, pool: Option<&String>) -> Value {
     json!({
         "slave": slave, "pool": pool, "state": used.state, "used_bytes": used.used_bytes,
         "quota_bytes": used.quota_bytes, "left_bytes": used.quota_bytes.saturating_sub(used.used_bytes),
-        "day_ends": headroom.day_ends,
+        "day_ends": headroom.day_ends, "gate": used.gate,
     })
 }

@@ -64,7 +64,7 @@ const LISTS: [(&str, &[&str]); 15] = [
         "pools",
         names!(Pool:
             name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation
-            slave_count violating_slaves fixed created description slaves state owner literal_slaves
+            slave_count violating_slaves fixed created description slaves state owner literal_slaves gate
         ),
     ),
     (

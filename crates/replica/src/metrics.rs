@@ -152,6 +152,8 @@ names! {
     POOL_WARNINGS = "quartermaster_pool_warnings";
     POOL_WARNINGS_LIMIT = "quartermaster_pool_warnings_limit";
     POOL_VIOLATION = "quartermaster_pool_violation";
+    POOL_GATE = "quartermaster_pool_gate_until_timestamp_seconds";
+    AGENT_PROBLEM = "quartermaster_agent_problem";
     SLAVES = "quartermaster_slaves";
     SEATS_LIMIT = "quartermaster_seats_limit";
     SEATS_IN_USE = "quartermaster_seats_in_use";
@@ -306,6 +308,16 @@ pub const ALL: &[Metric] = &[
     scraped(POOL_WARNINGS, "Days within the warning window on which a pool exceeded its quota.", &["stack", "pool"]),
     scraped(POOL_WARNINGS_LIMIT, "Number of warnings that puts a pool in violation.", &["stack", "pool"]),
     scraped(POOL_VIOLATION, "Whether a pool is in violation.", &["stack", "pool"]),
+    scraped(
+        POOL_GATE,
+        "Time until which agents keep a pool's gate near or closed; absent otherwise.",
+        &["stack", "pool", "owner", "state"],
+    ),
+    scraped(
+        AGENT_PROBLEM,
+        "1 while an agent on a host is silent, or its counter or gate fails; absent otherwise.",
+        &["host", "problem"],
+    ),
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),

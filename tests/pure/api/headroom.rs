@@ -25,17 +25,18 @@ async fn a_reporter_learns_the_state_of_each_pool_without_adding_a_record() {
     let estate = two_teams().await;
     estate.reporter("agent", None).await;
     let before = estate.get("cluster").await["applied_seq"].clone();
+    let gate = |budget| json!({"budget_bytes": budget, "near_at": "90%", "close_at": "98%", "warn_only": false});
     let expected = json!({
         "now": "2026-11-22T10:00:00.000Z", "day": "2026-11-22", "day_ends": "2026-11-23T00:00:00.000Z",
         "pools": {
-            REST: {"used_bytes": 0, "quota_bytes": 700, "state": "ok"},
-            "eu": {"used_bytes": 0, "quota_bytes": 100, "state": "ok"},
-            "shop": {"used_bytes": 90, "quota_bytes": 100, "state": "near"},
-            "web": {"used_bytes": 2_000, "quota_bytes": 100, "state": "over"},
+            REST: {"used_bytes": 0, "quota_bytes": 700, "state": "ok", "gate": gate(None)},
+            "eu": {"used_bytes": 0, "quota_bytes": 100, "state": "ok", "gate": gate(Some(100))},
+            "shop": {"used_bytes": 90, "quota_bytes": 100, "state": "near", "gate": gate(Some(100))},
+            "web": {"used_bytes": 2_000, "quota_bytes": 100, "state": "over", "gate": gate(Some(100))},
         },
         "slaves": {"web@new": "web", "db@a": REST},
         "patterns": {"*": REST, "shop@*": "shop", "web@*": "web", "web@eu-*": "eu"},
-        "denied": [],
+        "denied": [], "tracks_agents": true,
     });
     assert_eq!(headroom(&estate, "agent", &["web@new", "db@a"]).await, expected);
     assert_eq!(estate.get("cluster").await["applied_seq"], before);
@@ -43,7 +44,10 @@ async fn a_reporter_learns_the_state_of_each_pool_without_adding_a_record() {
     estate.at(DAY);
     estate.ask(204, &format!("DELETE pools/{REST}"), json!({})).await;
     let next = headroom(&estate, "agent", &["db@a"]).await;
-    assert_eq!(next["pools"]["web"], json!({"used_bytes": 0, "quota_bytes": 100, "state": "ok"}));
+    assert_eq!(
+        next["pools"]["web"],
+        json!({"used_bytes": 0, "quota_bytes": 100, "state": "ok", "gate": gate(Some(100))})
+    );
     assert_eq!((&next["slaves"], next["patterns"].get("*")), (&json!({"db@a": null}), None));
 }
 

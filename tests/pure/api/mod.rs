@@ -8,6 +8,7 @@ mod console;
 mod estate;
 mod fair_use;
 pub(crate) mod fixture;
+mod gates;
 mod headroom;
 mod journal;
 mod journal_filters;

@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Agent, with_lock};
-use crate::clock::now_ms;
+use crate::clock::{now_ms, uptime_ms};
 use crate::config::counter::CounterConfig;
 use crate::counter::endpoint::Endpoint;
 use crate::counter::{CounterStatus, STATUS_FILE};
@@ -29,7 +29,7 @@ impl Counters {
         let mut statuses = Vec::new();
         for config in configs {
             let (metric, url) = (config.settings.metric.clone(), config.shown_url().to_owned());
-            let endpoint = Endpoint::new(config.clone(), disk);
+            let endpoint = Endpoint::new(config.clone(), Some(disk));
             let endpoint = endpoint.map_err(|why| AgentError::config(format!("counter {metric}: {why}")))?;
             endpoints.push((config, Mutex::new(endpoint)));
             statuses.push(CounterStatus { metric, url, ..CounterStatus::default() });
@@ -38,6 +38,14 @@ impl Counters {
             tracing::debug!(%error, "cannot remove the counters' previous status");
         }
         Ok(Counters { endpoints, statuses: std::sync::Arc::new(statuses.into()) })
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.endpoints.is_empty()
+    }
+
+    pub(super) async fn statuses(&self) -> Result<Vec<CounterStatus>, AgentError> {
+        with_lock(&self.statuses, |statuses| statuses.clone()).await
     }
 }
 
@@ -71,9 +79,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let series = scrape.as_ref().ok().map(|scrape| scrape.series.len());
         let problem = self
             .with_meter(move |meter| match scrape {
-                Ok(scrape) => Ok(meter.count_scrape(&config, &scrape, began, now_ms())?.map(str::to_owned)),
+                Ok(scrape) => meter.count_scrape(&config, &scrape, began, now_ms()),
                 Err(why) => {
-                    meter.scrape_failed(&config);
+                    meter.scrape_failed(&config, now_ms(), uptime_ms())?;
                     Ok(Some(format!("cannot scrape: {why}")))
                 }
             })

@@ -1,12 +1,16 @@
 //! The agent's main loops, for measuring, reporting and checking quotas. Each can also be run for a single iteration.
 
+mod check_in;
 mod counters;
+mod probes;
 mod quotas;
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quartermaster_client::{Acknowledged, Client, ClientError, Pace};
+use quartermaster_types::api::AgentCheckIn;
 use quartermaster_types::quantity::counted;
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -42,6 +46,9 @@ pub struct Agent<C> {
     counters: Counters,
     budget: Arc<Mutex<Budget>>,
     gate: Option<GateConfig>,
+    /// The fields that all check-ins share.
+    identity: AgentCheckIn,
+    metrics_listen: Option<SocketAddr>,
     /// Signals that the cluster has responded to a report.
     reported: Notify,
     /// Ends the wait for the next report.
@@ -71,6 +78,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             state_dir = %directory,
             "agent started"
         );
+        let identity = check_in::identity(&config, &state.slave);
         let disk = spool.disk().clone();
         let measures = !config.watches.is_empty() || !config.counters.is_empty();
         let sources = Reader::all(config.sources)?;
@@ -86,6 +94,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             counters,
             budget: Arc::new(Mutex::new(budget)),
             gate: config.gate,
+            identity,
+            metrics_listen: config.metrics_listen,
             reported: Notify::new(),
             report_now: Notify::new(),
             sources,
@@ -98,7 +108,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     ///
     /// # Errors
     /// Fails if the spool's state on disk is unknown after a failed sync. The next start reads it from disk.
+    /// Also fails if the port for probes cannot be opened.
     pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
+        let listener = probes::listen(self.metrics_listen).await?;
         let work = async {
             self.measure().await?;
             tokio::select! {
@@ -110,12 +122,18 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             ended = work, if self.measures => return ended,
             ended = self.scrape_loop() => return ended,
             ended = Box::pin(self.quota_loop()), if self.measures => return ended,
+            ended = Box::pin(self.check_in_loop()), if self.checks_in() => return ended,
+            () = Box::pin(self.serve_probes(listener)) => {}
             () = watch::run(&self.sources, &self.disk, &self.connection) => {}
             () = stop => {}
         }
         let last_round = async {
             self.scrape_all().await?;
-            self.count_all().await
+            let counted = self.count_all().await;
+            if self.identity.ephemeral {
+                self.last_check_in().await?;
+            }
+            counted
         };
         match timeout(STOP_TIMEOUT, last_round).await {
             Ok(Ok(())) => tracing::info!("agent stopped; all reports were counted"),
@@ -136,6 +154,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
         };
         let counted = self.count_all().await.and(scraped).and(Box::pin(self.check_quotas_once()).await);
+        self.last_check_in().await?;
         counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
     }
 

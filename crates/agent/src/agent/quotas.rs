@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError};
-use quartermaster_types::api::MAX_HEADROOM_SLAVES;
+use quartermaster_types::api::Headroom;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Agent, with_lock};
@@ -16,7 +16,8 @@ use crate::clock::now_ms;
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
 
-/// Minimum interval between checks for an agent without a gate, which checks after it has reported.
+/// Minimum interval between checks for an agent without a gate, which checks after it has reported
+/// unless it has counters.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The same, if the cluster is too old to respond.
 const UNSUPPORTED_CHECK_INTERVAL: Duration = Duration::from_mins(10);
@@ -30,7 +31,10 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     pub(super) async fn quota_loop(&self) -> Result<(), AgentError> {
         let Some(gate) = &self.gate else {
             loop {
-                self.reported.notified().await;
+                // A failing counter has nothing to report, but the agent must learn whether it can check in.
+                if self.counters.is_empty() {
+                    self.reported.notified().await;
+                }
                 let is_old = self.check_quotas().await?.as_ref().is_some_and(is_unsupported);
                 sleep(if is_old { UNSUPPORTED_CHECK_INTERVAL } else { MIN_CHECK_INTERVAL }).await;
             }
@@ -44,7 +48,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Checks the quotas and updates the gate once. Fails if there is a gate and it is not working.
     pub(super) async fn check_quotas_once(&self) -> Result<(), AgentError> {
-        if self.gate.is_some() || self.with_meter(|meter| Ok(meter.has_answer)).await? {
+        if self.checks_in() || self.with_meter(|meter| Ok(meter.has_answer)).await? {
             self.check_quotas().await?;
         }
         let Some(gate) = &self.gate else { return Ok(()) };
@@ -71,11 +75,20 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Asks the cluster for the pools' usage. Returns the error if that fails.
     async fn check_quotas(&self) -> Result<Option<ClientError>, AgentError> {
         let pending = self.with_meter(|meter| Ok(meter.pending_by_slave())).await?;
-        let slaves: Vec<String> = pending.keys().take(MAX_HEADROOM_SLAVES).cloned().collect();
-        let response = self.connection.lock().await.headroom(&slaves).await;
+        let mut response = self.headroom(pending.clone(), Vec::new()).await?;
+        if let Ok(headroom) = response.clone() {
+            let is_tracked = headroom.tracks_agents;
+            with_lock(&self.meter, move |meter| meter.is_tracked = is_tracked).await?;
+
+            let unconfirmed = with_lock(&self.budget, move |budget| budget.unconfirmed(&headroom)).await?;
+            if !unconfirmed.is_empty() {
+                response = self.headroom(pending.clone(), unconfirmed).await?;
+            }
+        }
+
         let error = response.as_ref().err().cloned();
         let is_urgent = with_lock(&self.budget, move |budget| match response {
-            Ok(headroom) => budget.update(headroom, &pending, now_ms()),
+            Ok(headroom) => budget.update(headroom, &pending.into_iter().collect(), now_ms()),
             Err(error) => {
                 budget.check_failed(&error);
                 false
@@ -85,6 +98,15 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             self.report_now.notify_one();
         }
         Ok(error)
+    }
+
+    async fn headroom(
+        &self,
+        known: Vec<(String, u64)>,
+        unconfirmed: Vec<String>,
+    ) -> Result<Result<Headroom, ClientError>, AgentError> {
+        let slaves = with_lock(&self.budget, move |budget| budget.slaves_to_check(&known, &unconfirmed)).await?;
+        Ok(self.connection.lock().await.headroom(&slaves).await)
     }
 
     async fn file_loop(&self) -> Result<(), AgentError> {

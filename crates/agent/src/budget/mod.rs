@@ -7,17 +7,20 @@ pub(crate) mod command;
 mod file;
 pub(crate) mod record;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
 
 use quartermaster_client::ClientError;
-use quartermaster_types::api::{Headroom, QuotaState};
+use quartermaster_core::domain::gate::agent::MAX_GATES;
+use quartermaster_core::domain::name::is_name;
+use quartermaster_types::api::{self as api, EnforcedGate, Headroom, MAX_HEADROOM_SLAVES, QuotaState, Timestamp};
 use quartermaster_types::quantity::human;
 
 use crate::budget::record::{Entries, GateState, Record};
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
+use crate::meter::teams::MAX_TEAMS;
 use crate::spool::disk::Disk;
 
 /// The file in the state directory that is the command's standard input.
@@ -36,6 +39,8 @@ pub(crate) struct Budget {
     saved: Record,
     /// The entries that the gate's file has.
     published: Entries,
+    /// The entries that the command last succeeded with, apart from open ones.
+    confirmed: Entries,
     /// The pool states that this process has logged.
     logged: BTreeMap<String, QuotaState>,
 }
@@ -62,8 +67,17 @@ impl Budget {
             (record.announced, record.command_problem) = (BTreeMap::new(), None);
         }
         let team_suffix = team_host.map(|host| format!("@{host}"));
-        let mut budget =
-            Budget { disk, gate, team_suffix, record, saved, published: Entries::new(), logged: BTreeMap::new() };
+        let confirmed = record.announced.iter().filter_map(|(team, entry)| Some((team.clone(), (*entry)?))).collect();
+        let mut budget = Budget {
+            disk,
+            gate,
+            team_suffix,
+            record,
+            saved,
+            published: Entries::new(),
+            confirmed,
+            logged: BTreeMap::new(),
+        };
         budget.refresh(now_ms);
         Ok(budget)
     }
@@ -74,19 +88,66 @@ impl Budget {
         [check_problem, file_problem, command_problem].into_iter().flatten().next()
     }
 
+    /// Returns true if the gate's file cannot be written, or its command fails.
+    pub(crate) const fn has_local_problem(&self) -> bool {
+        self.record.file_problem.is_some() || self.record.command_problem.is_some()
+    }
+
+    /// Returns the gates that are not open, one for each pool. A state counts only once the file has been written and
+    /// the command has succeeded.
+    pub(crate) fn enforced(&self) -> Vec<EnforcedGate> {
+        let has_command = self.gate.as_ref().is_some_and(|gate| !gate.command.is_empty());
+        let entries = if has_command { &self.confirmed } else { &self.published };
+
+        let (mut gates, mut pools) = (Vec::new(), BTreeSet::new());
+        for (wanted, state) in [(GateState::Closed, api::GateState::Closed), (GateState::Near, api::GateState::Near)] {
+            for (team, entry) in entries.iter().filter(|(_, entry)| entry.state == wanted) {
+                if let Some((pool, slave)) = self.record.teams.get(team).zip(self.record.slaves.get(team))
+                    && pools.insert(pool)
+                {
+                    let until = Timestamp::from_millis(entry.until.saturating_mul(1_000));
+                    gates.push(EnforcedGate { pool: pool.clone(), slave: slave.clone(), state, until });
+                }
+            }
+        }
+        gates.truncate(MAX_GATES);
+        gates
+    }
+
+    /// Returns the slaves to ask the cluster about. `known` starts with the most recently active ones.
+    pub(crate) fn slaves_to_check(&self, known: &[(String, u64)], unconfirmed: &[String]) -> Vec<String> {
+        // A closed team has no usage, so it looks idle. It must stay in the file nevertheless.
+        let closed = self.published.iter().filter(|(_, entry)| entry.state == GateState::Closed);
+        let closed = closed.filter_map(|(team, _)| self.record.slaves.get(team));
+
+        let known = known.iter().map(|(slave, _)| slave);
+        let ranked = known.clone().take(MAX_TEAMS).chain(unconfirmed).chain(closed).chain(known);
+        let mut seen = BTreeSet::new();
+        ranked.filter(|slave| seen.insert(*slave)).take(MAX_HEADROOM_SLAVES).cloned().collect()
+    }
+
+    /// Returns the slaves that would be closed only because of a pattern. On this host, they may be in another pool.
+    pub(crate) fn unconfirmed(&self, headroom: &Headroom) -> Vec<String> {
+        let closed =
+            self.pattern_slaves(headroom).filter(|(_, pool)| self.state_of(headroom, pool) == GateState::Closed);
+        closed.map(|(slave, _)| slave).filter(|slave| !headroom.slaves.contains_key(slave)).collect()
+    }
+
     /// Processes the cluster's response. `pending` has each slave's unreported bytes. Returns true if the gates depend
     /// on these bytes, so that they should be reported now.
     pub(crate) fn update(&mut self, headroom: Headroom, pending: &BTreeMap<String, u64>, now_ms: u64) -> bool {
         let is_urgent = self.is_urgent(&headroom, pending);
-        // A team may have used up its quota on other machines before it first appears on this one.
-        let patterns = headroom.patterns.iter().filter(|_| self.gate.is_some() && self.team_suffix.is_some());
-        let patterns = patterns.filter_map(|(pattern, pool)| Some((pattern.strip_suffix("@*")?, pool)));
-        let slaves = headroom.slaves.iter().filter_map(|(slave, pool)| Some((self.team_of(slave), pool.as_ref()?)));
-        let teams: BTreeMap<String, String> =
-            patterns.chain(slaves).map(|(team, pool)| (team.to_owned(), pool.clone())).collect();
+        let slaves = headroom.slaves.iter().filter_map(|(slave, pool)| Some((slave.clone(), pool.as_ref()?)));
+        let all = self.pattern_slaves(&headroom).chain(slaves).map(|(slave, pool)| {
+            let team = self.team_of(&slave).to_owned();
+            ((team.clone(), pool.clone()), (team, slave))
+        });
+        let (teams, slaves): (BTreeMap<_, _>, BTreeMap<_, _>) = all.unzip();
+
         let usage = |pool: &String| Some((pool.clone(), *headroom.pools.get(pool)?));
         self.record.pools = teams.values().filter_map(usage).collect();
         self.record.teams = teams;
+        self.record.slaves = slaves;
         self.record.checked_ms = Some(now_ms);
         self.record.day_ends = headroom.day_ends;
         self.record.expires_ms =
@@ -161,6 +222,8 @@ impl Budget {
         match &result {
             Ok(()) => {
                 tracing::info!(changes = changes.len(), "the gate's command succeeded");
+                self.confirmed.extend(changes.clone());
+                self.confirmed.retain(|_, entry| entry.state != GateState::Open);
                 self.record.announced.extend(changes.into_iter().map(|(team, entry)| (team, Some(entry))));
                 self.record.announced.retain(|_, entry| entry.is_none_or(|entry| entry.state != GateState::Open));
             }
@@ -174,16 +237,33 @@ impl Budget {
         self.team_suffix.as_deref().and_then(|suffix| slave.strip_suffix(suffix)).unwrap_or(slave)
     }
 
+    /// Returns a slave and a pool for each pattern of the form `TEAM@*`, because a team may have used up its quota on
+    /// other machines before it first appears on this one.
+    fn pattern_slaves<'a>(&self, headroom: &'a Headroom) -> impl Iterator<Item = (String, &'a String)> {
+        let suffix = self.team_suffix.as_ref().filter(|_| self.gate.is_some());
+        let slave = move |pattern: &String| Some(format!("{}{}", pattern.strip_suffix("@*")?, suffix?));
+        headroom
+            .patterns
+            .iter()
+            .filter_map(move |(pattern, pool)| Some((slave(pattern).filter(|slave| is_name(slave))?, pool)))
+    }
+
+    fn state_of(&self, headroom: &Headroom, name: &str) -> GateState {
+        let known = self.gate.as_ref().zip(headroom.pools.get(name));
+        known.map_or(GateState::Open, |(gate, pool)| GateState::of(name, pool, gate.thresholds))
+    }
+
     fn is_urgent(&self, headroom: &Headroom, pending: &BTreeMap<String, u64>) -> bool {
-        let Some(gate) = &self.gate else { return false };
-        pending.iter().filter(|(_, bytes)| **bytes > 0).any(|(slave, bytes)| {
-            let pool = headroom.slaves.get(slave).and_then(|pool| headroom.pools.get(pool.as_ref()?));
-            pool.is_some_and(|pool| match GateState::of(pool, gate.thresholds) {
-                GateState::Open => *bytes >= pool.quota_bytes / BURST_DIVISOR,
+        let is_urgent = |(slave, bytes): (&String, &u64)| {
+            let name = headroom.slaves.get(slave)?.as_ref()?;
+            let budget = record::budget(name, headroom.pools.get(name)?)?;
+            Some(match self.state_of(headroom, name) {
+                GateState::Open => *bytes >= budget / BURST_DIVISOR,
                 GateState::Near => true,
                 GateState::Closed => false,
             })
-        })
+        };
+        self.gate.is_some() && pending.iter().filter(|(_, bytes)| **bytes > 0).any(|one| is_urgent(one) == Some(true))
     }
 
     fn set_check_problem(&mut self, problem: Option<String>) {

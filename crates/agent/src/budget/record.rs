@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange, WHOLE};
+use quartermaster_core::domain::pool::AUTOMATIC_PREFIX;
 use quartermaster_types::api::{PoolHeadroom, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::config::gate::{Thresholds, WHOLE};
+use crate::config::gate::Thresholds;
 use crate::spool::disk::Disk;
 
 /// The file in the state directory.
@@ -29,16 +31,36 @@ pub enum GateState {
 }
 
 impl GateState {
-    pub(super) fn of(pool: &PoolHeadroom, thresholds: Thresholds) -> GateState {
+    /// Returns the state of a pool's gate. The agent's own thresholds replace those of the pool.
+    pub(super) fn of(name: &str, pool: &PoolHeadroom, own: Thresholds) -> GateState {
+        let Some(budget) = budget(name, pool) else { return GateState::Open };
+        let policy = pool.gate.map_or_else(GatePolicy::default, |gate| GatePolicy {
+            near_at: gate.near_at.0,
+            close_at: gate.close_at.0,
+            warn_only: gate.warn_only,
+        });
+        let policy = policy.with(PolicyChange { near_at: own.near_at, close_at: own.close_at, warn_only: None });
+
         let used = u128::from(pool.used_bytes) * u128::from(WHOLE);
-        let has_reached = |share: u64| used > 0 && used >= u128::from(pool.quota_bytes) * u128::from(share);
-        if has_reached(thresholds.close_at) {
+        let has_reached = |share: u64| used > 0 && used >= u128::from(budget) * u128::from(share);
+        if has_reached(policy.close_at) && !policy.warn_only {
             GateState::Closed
-        } else if has_reached(thresholds.near_at) {
+        } else if has_reached(policy.near_at.min(policy.close_at)) {
             GateState::Near
         } else {
             GateState::Open
         }
+    }
+}
+
+/// Returns the budget that currently limits a pool, if any.
+pub(super) fn budget(name: &str, pool: &PoolHeadroom) -> Option<u64> {
+    match pool.gate {
+        // An opening lasts until the cluster stops reporting it, so no gate closes during an outage.
+        Some(gate) => gate.budget_bytes.filter(|_| gate.open_until.is_none()),
+        // Version 0.4 reports only the effective quota. In these two cases, it is unlikely that anybody set it.
+        None if pool.quota_bytes == 0 || name.starts_with(AUTOMATIC_PREFIX) => None,
+        None => Some(pool.quota_bytes),
     }
 }
 
@@ -75,6 +97,8 @@ pub(crate) struct Record {
     pub(super) pools: BTreeMap<String, PoolHeadroom>,
     /// The pool of each team, or of each slave that does not belong to a team.
     pub(crate) teams: BTreeMap<String, String>,
+    /// The slave of each entry in `teams`.
+    pub(super) slaves: BTreeMap<String, String>,
     /// `None` if there is no gate.
     pub(super) thresholds: Option<Thresholds>,
     /// The entries that the command has been told about, apart from open ones. `None` means that the command started
@@ -101,9 +125,9 @@ impl Record {
     pub(crate) fn entries(&self, now_ms: u64) -> Entries {
         let Some(thresholds) = self.thresholds else { return Entries::new() };
         let pools = self.pools(now_ms);
-        let entry = |pool: &String| {
-            let pool = pools.and_then(|pools| pools.get(pool));
-            match pool.map_or(GateState::Open, |pool| GateState::of(pool, thresholds)) {
+        let entry = |name: &String| {
+            let pool = pools.and_then(|pools| pools.get(name));
+            match pool.map_or(GateState::Open, |pool| GateState::of(name, pool, thresholds)) {
                 GateState::Open => Entry::default(),
                 state => Entry { state, until: self.day_ends.millis() / 1_000 },
             }

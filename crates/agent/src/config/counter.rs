@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use reqwest::Url;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
 use super::{MAX_LABEL_BYTES, MAX_NAME_CHARS, is_name};
@@ -26,7 +26,10 @@ pub struct CounterSettings {
     pub metric: String,
     /// The label values that a series must have to be counted.
     #[serde(default, rename = "match")]
-    pub matching: BTreeMap<String, String>,
+    pub matching: BTreeMap<String, LabelMatch>,
+    /// True if the exporter restarts a series from zero after it has left it out of a response.
+    #[serde(default)]
+    pub resets_when_missing: bool,
     /// The label that names the team. Each team is reported as the slave `TEAM@HOST`.
     pub slave_label: Option<String>,
     /// The label that names the sourcetype.
@@ -51,6 +54,38 @@ pub struct CounterSettings {
     pub password_file: Option<PathBuf>,
     /// File with a bearer token.
     pub token_file: Option<PathBuf>,
+}
+
+/// The condition on one label in `match`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = "expected a string, a list of strings, or { not = … }")]
+pub enum LabelMatch {
+    /// The label has one of these values.
+    Is(OneOrMany),
+    /// The label has any other value.
+    IsNot {
+        /// The excluded values.
+        not: OneOrMany,
+    },
+}
+
+impl LabelMatch {
+    pub(crate) fn accepts(&self, value: &str) -> bool {
+        match self {
+            LabelMatch::Is(values) => values.as_slice().iter().any(|one| one == value),
+            LabelMatch::IsNot { not } => not.as_slice().iter().all(|one| one != value),
+        }
+    }
+
+    /// Returns true if no value meets both conditions.
+    fn is_disjoint(&self, other: &LabelMatch) -> bool {
+        match (self, other) {
+            (LabelMatch::Is(values), other) | (other, LabelMatch::Is(values)) => {
+                !values.as_slice().iter().any(|value| other.accepts(value))
+            }
+            (LabelMatch::IsNot { .. }, LabelMatch::IsNot { .. }) => false,
+        }
+    }
 }
 
 /// A validated counter.
@@ -112,7 +147,8 @@ impl CounterConfig {
     }
 
     fn overlaps(&self, other: &CounterConfig) -> bool {
-        let differs = |(label, value)| other.settings.matching.get::<String>(label).is_some_and(|other| other != value);
+        let differs =
+            |(label, value)| other.settings.matching.get::<String>(label).is_some_and(|other| other.is_disjoint(value));
         self.url == other.url
             && self.settings.metric == other.settings.metric
             && !self.settings.matching.iter().any(differs)
@@ -143,6 +179,13 @@ impl CounterConfig {
     /// Returns true if the counter's series are reported as one slave per team.
     pub(crate) const fn has_teams(&self) -> bool {
         self.settings.slave_label.is_some()
+    }
+
+    /// Returns the name of a team's slave, or `None` if `team` is empty.
+    pub(crate) fn slave_of(&self, team: &str) -> Option<String> {
+        let host = &self.label.host;
+        let team: String = team.chars().take(MAX_NAME_CHARS.saturating_sub(host.chars().count() + 1)).collect();
+        (!team.is_empty()).then(|| format!("{team}@{host}"))
     }
 
     /// Returns the URL for messages. The query is omitted, because it may contain a secret.

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use quartermaster_client::Proxy;
 use reqwest::Url;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// Maximum number of URLs of one server.
 const MAX_URLS: usize = 50;
 
 /// A setting that takes one string or a list of them.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a string or a list of strings")]
 pub enum OneOrMany {
     /// A single value.

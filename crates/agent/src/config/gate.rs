@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use quartermaster_core::domain::gate::policy::MIN_CLOSE_AT;
+use quartermaster_types::api::Percent;
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Default interval between requests for the pools' usage, in milliseconds.
 const CHECK_INTERVAL_MS: u64 = 10_000;
@@ -11,12 +13,6 @@ const CHECK_INTERVAL_MS: u64 = 10_000;
 const COMMAND_TIMEOUT_MS: u64 = 30_000;
 /// Allowed range of both, in milliseconds.
 const TIME_RANGE: std::ops::RangeInclusive<u64> = 100..=3_600_000;
-/// The whole quota, in basis points (hundredths of a percent).
-pub(crate) const WHOLE: u64 = 10_000;
-/// The default of `close_at`. It is below 100% because a pool that ends the day over its quota gets a warning.
-const CLOSE_AT: u64 = 9_800;
-/// The default of `near_at`.
-const NEAR_AT: u64 = 9_000;
 
 /// The `[gate]` table of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -26,9 +22,11 @@ pub struct GateSettings {
     pub file: Option<PathBuf>,
     /// The format of that file.
     pub format: Option<GateFormat>,
-    /// The share of the quota at which a team is near, such as `90%`.
+    /// The share of the quota at which a team is near, such as `90%`. It overrides the pool's setting.
+    #[serde(deserialize_with = "percentage")]
     pub near_at: Option<String>,
-    /// The share of the quota at which a team is closed, such as `98%`.
+    /// The share of the quota at which a team is closed, such as `98%`. It overrides the pool's setting.
+    #[serde(deserialize_with = "percentage")]
     pub close_at: Option<String>,
     /// Interval between requests for the pools' usage, in milliseconds.
     pub check_interval_ms: Option<u64>,
@@ -49,11 +47,11 @@ pub enum GateFormat {
     Rsyslog,
 }
 
-/// The shares of a quota at which the state changes, in basis points.
+/// The shares of a quota at which the state changes, in basis points. `None` leaves a share to the pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Thresholds {
-    pub(crate) near_at: u64,
-    pub(crate) close_at: u64,
+    pub(crate) near_at: Option<u64>,
+    pub(crate) close_at: Option<u64>,
 }
 
 /// A validated gate.
@@ -82,10 +80,9 @@ impl GateSettings {
         if !self.command.as_ref().is_none_or(has_program) {
             return Err("command must start with a program's absolute path, such as [\"/usr/bin/logger\"]".to_owned());
         }
-        let close_at = share("close_at", self.close_at.as_deref())?.unwrap_or(CLOSE_AT);
-        let near_by_default = if close_at > NEAR_AT { NEAR_AT } else { close_at * NEAR_AT / WHOLE };
-        let near_at = share("near_at", self.near_at.as_deref())?.unwrap_or(near_by_default);
-        if near_at >= close_at {
+        let close_at = share("close_at", self.close_at.as_deref())?;
+        let near_at = share("near_at", self.near_at.as_deref())?;
+        if close_at.is_some() && near_at >= close_at {
             return Err("near_at must be less than close_at".to_owned());
         }
         Ok(GateConfig {
@@ -99,12 +96,17 @@ impl GateSettings {
     }
 }
 
+/// Reads a string, and shows the expected form if the value is a number.
+fn percentage<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    let expected = |_not_a_string| serde::de::Error::custom("expected a percentage in quotes, such as '98%'");
+    String::deserialize(from).map(Some).map_err(expected)
+}
+
 /// Parses a percentage into basis points.
 fn share(key: &str, text: Option<&str>) -> Result<Option<u64>, String> {
     let Some(text) = text else { return Ok(None) };
-    let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
-    match percent.filter(|percent| (1.0..=1_000.0).contains(percent)) {
-        Some(percent) => Ok(Some((percent * 100.0).round() as u64)),
+    match text.parse::<Percent>().ok().filter(|share| share.0 >= MIN_CLOSE_AT) {
+        Some(share) => Ok(Some(share.0)),
         None => Err(format!("invalid {key} `{text}`: expected a percentage from 1% to 1000%")),
     }
 }

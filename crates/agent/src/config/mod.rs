@@ -11,6 +11,7 @@ pub(crate) mod status_program;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::net::SocketAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -78,6 +79,12 @@ pub struct AgentSettings {
     /// How to treat content that files already have when their watch starts [default: count]
     #[arg(long, value_name = "COUNT|SKIP|RECENT", value_enum, hide_possible_values = true)]
     pub existing: Option<Existing>,
+    /// Address for /livez, /readyz and /metrics, without TLS or credentials [default: none]
+    #[arg(long, value_name = "IP:PORT")]
+    pub metrics_listen: Option<SocketAddr>,
+    /// Leave the cluster's list of agents when stopped, as a pod should
+    #[arg(long)]
+    pub ephemeral: bool,
     /// Log filter, such as info or quartermaster=debug [default: info]
     #[arg(long, env = "QUARTERMASTER_LOG", value_name = "FILTER")]
     pub log: Option<String>,
@@ -189,6 +196,12 @@ pub struct AgentConfig {
     pub slave: Option<String>,
     /// Directory for the agent's state.
     pub state_dir: PathBuf,
+    /// The host name.
+    pub host: String,
+    /// The address for probes and metrics.
+    pub metrics_listen: Option<SocketAddr>,
+    /// True if the agent leaves the cluster's list of agents when it stops.
+    pub ephemeral: bool,
     /// The requested pool.
     pub pool: Option<String>,
     /// Interval between scans.
@@ -239,6 +252,8 @@ impl AgentSettings {
             scan_interval_ms: self.scan_interval_ms.or(under.scan_interval_ms),
             spool_bytes: self.spool_bytes.or(under.spool_bytes),
             existing: self.existing.or(under.existing),
+            metrics_listen: self.metrics_listen.or(under.metrics_listen),
+            ephemeral: self.ephemeral || under.ephemeral,
             log: self.log.or(under.log),
             log_format: self.log_format.or(under.log_format),
             addr: if self.addr.is_empty() { under.addr } else { self.addr },
@@ -299,6 +314,9 @@ impl AgentSettings {
         Ok(AgentConfig {
             slave: self.slave,
             state_dir,
+            host: label.host.clone(),
+            metrics_listen: self.metrics_listen,
+            ephemeral: self.ephemeral,
             pool: self.pool,
             scan_interval: Duration::from_millis(scan_interval_ms),
             spool_bytes,

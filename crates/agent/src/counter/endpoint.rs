@@ -24,25 +24,31 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 pub(crate) struct Endpoint {
     config: CounterConfig,
     http: http::Endpoint,
-    login: Login,
+    /// `None` for a single scrape, which must not touch the state directory.
+    login: Option<Login>,
 }
 
 impl Endpoint {
-    pub(crate) fn new(config: CounterConfig, disk: &Disk) -> Result<Endpoint, String> {
+    pub(crate) fn new(config: CounterConfig, disk: Option<&Disk>) -> Result<Endpoint, String> {
         let endpoint = config.endpoint()?;
         // Changed settings allow a new login attempt.
         let key = http::hash(format!("{} {:?}", config.key, endpoint.credential).as_bytes());
         let files = endpoint.credential.iter().map(|(_, file)| file.clone()).collect();
-        let login = Login::of_source(disk.clone(), files, config.shown_url(), &key[..16]);
+        let login = disk.map(|disk| Login::of_source(disk.clone(), files, config.shown_url(), &key[..16]));
         Ok(Endpoint { config, http: Clients::default().endpoint(endpoint)?, login })
     }
 
     /// Scrapes the counter, unless its login is in backoff.
     pub(crate) async fn scrape(&mut self) -> Result<Scrape, String> {
-        if self.login.wait(now_ms()).is_some() {
-            return Err("the login was rejected; modify or touch the credential file to retry immediately".to_owned());
+        if let Some(login) = &mut self.login {
+            if login.wait(now_ms()).is_some() {
+                return Err(
+                    "the login was rejected; modify or touch the credential file to retry immediately".to_owned()
+                );
+            }
+            login.will_read();
         }
-        self.login.will_read();
+
         let fetched = timeout(TIMEOUT, Box::pin(self.fetch())).await;
         let (body, scraped_ms, uptime_ms) = fetched.map_err(|_cause| format!("timed out after {TIMEOUT:?}"))??;
         let settings = self.config.settings.clone();
@@ -53,12 +59,14 @@ impl Endpoint {
     /// Returns the response's body, with the server's time and this machine's uptime when it arrived.
     async fn fetch(&mut self) -> Result<(Vec<u8>, i64, Option<i64>), String> {
         let response = self.http.open(&self.config.url, "text/plain;version=0.0.4").await.map_err(|failed| {
-            if failed.status == Some(StatusCode::UNAUTHORIZED) && self.login.has_files() {
-                self.login.refuse(None, now_ms());
+            if failed.status == Some(StatusCode::UNAUTHORIZED)
+                && let Some(login) = self.login.as_mut().filter(|login| login.has_files())
+            {
+                login.refuse(None, now_ms());
             }
             if failed.status.is_some() { format!("HTTP status {}", failed.why) } else { failed.why }
         })?;
-        self.login.accept();
+        self.login.iter_mut().for_each(Login::accept);
         let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
         let scraped_ms = date.map_or_else(|| now_ms().cast_signed(), |date| date.timestamp_millis());
         let uptime_ms = uptime_ms();

@@ -1,7 +1,7 @@
 //! A parser for the Prometheus text exposition format.
 //!
-//! A series that is missing from a response has ended, and counts in full if it returns. The parser therefore rejects
-//! every line that it does not understand, because skipping one could count bytes twice.
+//! The parser rejects every line that it does not understand. A skipped series could later be taken for a new one, and
+//! be counted in full.
 
 use std::borrow::Cow;
 

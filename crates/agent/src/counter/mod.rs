@@ -3,16 +3,20 @@
 //! A series' new value and its increase are written to the spool together, like a file's offset and its growth. Where
 //! two scrapes leave it unclear whether bytes were already counted, they are not counted.
 
+pub(crate) mod check;
 pub(crate) mod endpoint;
 pub mod exposition;
 pub(crate) mod increase;
 pub(crate) mod scrape;
+pub(crate) mod spread;
 
 use quartermaster_types::api::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The file in the state directory that holds each counter's [`CounterStatus`].
 pub(crate) const STATUS_FILE: &str = "counters";
+/// The problem of a counter without series. An idle pipeline has none either, so it is not a failure.
+pub(crate) const NO_SERIES: &str = "no series match; check metric and match if the pipeline is not idle";
 
 /// The outcome of a counter's latest scrapes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,4 +32,12 @@ pub struct CounterStatus {
     pub scraped: Option<Timestamp>,
     /// What was wrong with the latest scrape.
     pub problem: Option<String>,
+}
+
+impl CounterStatus {
+    /// Returns the problem, if it means that usage is not counted correctly.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let problem = self.problem.as_ref().filter(|problem| *problem != NO_SERIES)?;
+        Some(format!("counter {}: {problem}", self.metric))
+    }
 }

@@ -18,10 +18,16 @@ const MAX_START_SECONDS: f64 = 1e12;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Series {
+    /// The metric with its labels, for messages.
+    pub(crate) name: String,
     /// Empty if the series belongs to the agent's own slave.
     pub(crate) team: String,
     pub(crate) sourcetype: String,
+    /// The highest of the samples. Adding them would be wrong for an exporter that repeats one counter.
     pub(crate) value: f64,
+    pub(crate) samples: usize,
+    /// True if the samples have different values.
+    pub(crate) has_conflict: bool,
 }
 
 /// The selected series of one complete response.
@@ -47,8 +53,10 @@ impl Scrape {
                     return Err("the metric is a gauge, not a counter".to_owned());
                 }
                 Line::Sample(sample) if is_selected(&sample, settings) => {
-                    // Like Prometheus, keep the first of several samples of a series.
-                    series.entry(id(&sample)).or_insert_with(|| Series::of(&sample, settings));
+                    series
+                        .entry(id(&sample))
+                        .and_modify(|series: &mut Series| series.repeat(sample.value))
+                        .or_insert_with(|| Series::of(&sample, settings));
                     if series.len() > MAX_SERIES {
                         return Err(format!("the metric has more than {MAX_SERIES} series: select fewer with `match`"));
                     }
@@ -65,6 +73,18 @@ impl Scrape {
         let process = started.map(|seconds| Process { started_ms: (seconds * 1e3) as i64, scraped_ms, uptime_ms });
         Ok(Scrape { process, series })
     }
+
+    /// Returns the reason why the series cannot be counted correctly, if there is one.
+    pub(crate) fn problem(&self, settings: &CounterSettings) -> Option<String> {
+        if let Some(Series { name, .. }) = self.series.values().find(|series| series.has_conflict) {
+            return Some(format!("a series is duplicated with different values, and only the highest counts: {name}"));
+        }
+
+        let has_no_teams = !self.series.is_empty() && self.series.values().all(|series| series.team.is_empty());
+        (has_no_teams && settings.slave_label.is_some()).then(|| {
+            "no series has the label named in slave_label; the usage is reported for the agent's own slave".to_owned()
+        })
+    }
 }
 
 impl Series {
@@ -73,16 +93,27 @@ impl Series {
         let sourcetype = label(&settings.sourcetype_label);
         // An `@` would let one team's name match another team's pattern, and a slave's name cannot contain the others.
         let valid = |letter: char| if letter.is_control() || "/@*".contains(letter) { '_' } else { letter };
+        let labels: Vec<String> = sample.labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
         Series {
+            name: format!("{}{{{}}}", sample.name, labels.join(",")),
             team: label(&settings.slave_label).trim().chars().take(MAX_NAME_CHARS).map(valid).collect(),
             sourcetype: sourcetype[..sourcetype.floor_char_boundary(MAX_LABEL_BYTES)].to_owned(),
             value: sample.value,
+            samples: 1,
+            has_conflict: false,
         }
+    }
+
+    fn repeat(&mut self, value: f64) {
+        self.samples += 1;
+        self.has_conflict |= value.to_bits() != self.value.to_bits();
+        self.value = self.value.max(value);
     }
 }
 
 fn is_selected(sample: &Sample<'_>, settings: &CounterSettings) -> bool {
-    sample.name == settings.metric && settings.matching.iter().all(|(label, value)| sample.label(label) == value)
+    sample.name == settings.metric
+        && settings.matching.iter().all(|(label, values)| values.accepts(sample.label(label)))
 }
 
 fn id(sample: &Sample<'_>) -> SeriesId {

@@ -1,27 +1,37 @@
-//! Writes scrapes to the spool, and maps their teams to slaves.
+//! Writes scrapes to the spool.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use crate::config::MAX_NAME_CHARS;
 use crate::config::counter::CounterConfig;
+use crate::counter::NO_SERIES;
 use crate::counter::increase::{Continuity, increase};
-use crate::counter::scrape::Scrape;
+use crate::counter::scrape::{Scrape, Series};
+use crate::counter::spread::periods;
 use crate::error::AgentError;
 use crate::meter::Meter;
-use crate::spool::state::{Label, Step};
+use crate::meter::teams::MAX_TEAMS;
+use crate::spool::counters::{CounterChange, CounterState, Previous};
+use crate::spool::state::{Label, SealedReport, Step, total};
 
-/// Maximum number of teams per host. Each one is a slave that the agent and the cluster have to remember.
-pub(crate) const MAX_TEAMS: usize = 1_000;
-/// The team that the usage of any further teams is reported for.
+/// The team that gets the usage of any teams beyond [`MAX_TEAMS`] in one scrape.
 const OTHER_TEAM: &str = "(other)";
+/// The number of slaves at which counting pauses. Only slaves with pending reports can pile up like this.
+const MAX_WAITING_SLAVES: usize = 50_000;
+/// The age from which a report cannot belong to the current day, whatever the agent's clock says.
+const MAX_REDATED_AGE_MS: u64 = 86_400_000;
+
+/// Bytes by slave and label. `None` is the agent's own slave.
+type Rows = BTreeMap<Option<String>, BTreeMap<Label, u64>>;
 
 /// The latest scrape of a counter in this process.
 #[derive(Debug)]
 pub(super) struct Latest {
     began: Instant,
+    /// The time of the latest scrape that was counted, which the spool omits if nothing has changed.
+    counted_ms: u64,
     /// The slaves of the teams in the scrape; empty once a later scrape has failed.
-    slaves: BTreeSet<String>,
+    pub(super) slaves: BTreeSet<String>,
 }
 
 impl Meter {
@@ -29,6 +39,8 @@ impl Meter {
     /// again that were counted under another URL in the meantime.
     pub(crate) fn configure_counters(&mut self, counters: &[CounterConfig]) -> Result<(), AgentError> {
         self.is_slave |= counters.iter().any(|counter| !counter.has_teams());
+        self.metrics = counters.iter().map(|counter| counter.label.source.clone()).collect();
+
         let is_removed = |key: &&String| counters.iter().all(|counter| counter.key != **key);
         let removed = self.state().counters.keys().filter(is_removed).cloned().map(Step::ForgottenCounter);
         let steps: Vec<Step> = removed.collect();
@@ -47,104 +59,135 @@ impl Meter {
         scrape: &Scrape,
         began: Instant,
         now_ms: u64,
-    ) -> Result<Option<&'static str>, AgentError> {
+    ) -> Result<Option<String>, AgentError> {
         // A cancelled task can still deliver its scrape after a newer one, where it would look like a reset.
-        if self.scrapes.get(&counter.key).is_some_and(|latest| latest.began > began) {
+        let latest = self.scrapes.get(&counter.key);
+        if latest.is_some_and(|latest| latest.began > began) {
             return Ok(None);
         }
-        let (slaves, has_overflow) = self.slaves_of(scrape, &counter.label.host);
-        self.scrapes.insert(counter.key.clone(), Latest { began, slaves: slaves.values().cloned().collect() });
-        if self.state().pending_weight() >= self.spool_bytes {
-            return Ok(Some("the spool is full; counting is paused until the cluster accepts reports"));
+        let counted_ms = latest.map_or(0, |latest| latest.counted_ms);
+        let slaves = scrape.series.values().filter_map(|series| counter.slave_of(&series.team)).collect();
+        self.scrapes.insert(counter.key.clone(), Latest { began, counted_ms, slaves });
+
+        self.forget_idle_teams(now_ms)?;
+        if self.state().pending_weight() >= self.spool_bytes || self.state().others.len() >= MAX_WAITING_SLAVES {
+            return Ok(Some("the spool is full; counting is paused until the cluster accepts reports".to_owned()));
         }
-        let increase = increase(self.state().counters.get(&counter.key), scrape);
-        let mut rows: BTreeMap<Option<&String>, BTreeMap<Label, u64>> = BTreeMap::new();
-        for (series, bytes) in increase.bytes {
-            let mut label = counter.label.clone();
-            if !series.sourcetype.is_empty() {
-                label.sourcetype.clone_from(&series.sourcetype);
-            }
-            let sum = rows.entry(slaves.get(series.team.as_str())).or_default().entry(label).or_default();
-            *sum = sum.saturating_add(bytes);
-        }
+
+        let unknown = CounterState::default();
+        let stored = self.state().counters.get(&counter.key).unwrap_or(&unknown);
+        let increase = increase(stored, scrape, counter.settings.resets_when_missing, now_ms);
+        let mut rows = rows(counter, &increase.bytes);
+        let has_overflow = self.combine_surplus_teams(counter, &mut rows);
+
         let mut steps = Vec::from_iter(increase.change.map(|change| Step::Scraped(counter.key.clone(), change)));
-        for (owner, rows) in rows {
-            steps.extend(self.report_rows(owner, rows, now_ms));
-        }
+        steps.extend(self.spread_rows(&rows, increase.since_ms.max(counted_ms), now_ms));
         let committed = self.spool.commit(steps);
         self.make_room();
         if let Err(error) = committed {
-            return self.give_up_or_wait(&error).map(|()| Some("cannot write to the spool"));
+            return self.give_up_or_wait(&error).map(|()| Some("cannot write to the spool".to_owned()));
         }
-        Ok(if increase.continuity == Continuity::Switched {
-            Some(
-                "a different process responded that was already running, so this scrape was not counted: the URL \
-                 must lead to a single process, not to a load balancer",
-            )
+        self.scrapes.entry(counter.key.clone()).and_modify(|latest| latest.counted_ms = now_ms);
+        self.active_ms.extend(rows.into_keys().flatten().map(|slave| (slave, now_ms)));
+
+        let problem = if increase.continuity == Continuity::Switched {
+            "a different process responded that was already running, so this scrape was not counted: the URL must \
+             lead to a single process, not to a load balancer"
         } else if has_overflow {
-            Some("there are too many teams; the usage of new ones is reported for the team (other)")
+            "too many teams are active at once; the usage of some is reported for the team (other)"
         } else if scrape.series.is_empty() {
-            Some("no series match; check metric and match if the pipeline is not idle")
-        } else if counter.has_teams() && slaves.is_empty() {
-            Some("no series has the label named in slave_label; the usage is reported for the agent's own slave")
+            NO_SERIES
         } else {
-            None
-        })
+            return Ok(scrape.problem(&counter.settings));
+        };
+        Ok(Some(problem.to_owned()))
     }
 
-    /// Stops the empty reports for a counter's teams, so that the cluster notices when a pipeline is down.
-    pub(crate) fn scrape_failed(&mut self, counter: &CounterConfig) {
+    /// Notes a failed scrape. If it is the counter's first attempt, a process that starts later counts from zero.
+    pub(crate) fn scrape_failed(
+        &mut self,
+        counter: &CounterConfig,
+        now_ms: u64,
+        uptime_ms: Option<i64>,
+    ) -> Result<(), AgentError> {
+        // This stops the teams' empty reports, which is how an older cluster notices the failure.
         if let Some(latest) = self.scrapes.get_mut(&counter.key) {
             latest.slaves.clear();
         }
-    }
-
-    /// Returns the slaves of the teams that the counters currently expose.
-    pub(super) fn live_teams(&self) -> BTreeSet<&String> {
-        self.scrapes.values().flat_map(|latest| &latest.slaves).collect()
-    }
-
-    /// Returns the slave for each team in a scrape, and whether any team exceeded [`MAX_TEAMS`].
-    fn slaves_of<'a>(&self, scrape: &'a Scrape, host: &str) -> (BTreeMap<&'a str, String>, bool) {
-        let suffix = format!("@{host}");
-        let room = MAX_NAME_CHARS.saturating_sub(suffix.chars().count());
-        let known = self.state().others.keys().filter(|slave| slave.ends_with(&suffix));
-        let mut known: BTreeSet<String> = known.chain(self.live_teams()).cloned().collect();
-        let mut slaves = BTreeMap::new();
-        let mut has_overflow = false;
-        for series in scrape.series.values().filter(|series| !series.team.is_empty()) {
-            slaves.entry(series.team.as_str()).or_insert_with(|| {
-                let slave: String = series.team.chars().take(room).chain(suffix.chars()).collect();
-                if known.len() < MAX_TEAMS {
-                    known.insert(slave.clone());
-                }
-                has_overflow |= !known.contains(&slave);
-                if known.contains(&slave) { slave } else { format!("{OTHER_TEAM}{suffix}") }
-            });
+        if self.state().counters.contains_key(&counter.key) {
+            return Ok(());
         }
-        (slaves, has_overflow)
+
+        let change = CounterChange { previous: Previous::Failed { at_ms: now_ms, uptime_ms }, series: Vec::new() };
+        self.spool
+            .commit(vec![Step::Scraped(counter.key.clone(), change)])
+            .or_else(|error| self.give_up_or_wait(&error))
     }
 
-    /// Seals the open reports of the other slaves, except for those that still have reports waiting. With `heartbeat`,
-    /// an idle team gets an empty report to show that its slave is alive.
-    pub(crate) fn seal_teams(&mut self, now_ms: u64, heartbeat: bool) -> Result<(), AgentError> {
-        let others = &self.state().others;
-        let mut due = if heartbeat { self.live_teams() } else { BTreeSet::new() };
-        due.extend(others.iter().filter(|(_, slave)| slave.open.is_some()).map(|(name, _)| name));
-        due.retain(|name| others.get(*name).is_none_or(|slave| slave.sealed.is_empty()));
-        let steps = due.into_iter().map(|name| Step::Sealed { at_ms: now_ms }.of(Some(name))).collect();
-        self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
+    /// Returns true if a report has only a counter's bytes from an earlier day, which must not spend today's budget.
+    pub(super) fn is_old_counter_report(&self, report: &SealedReport, now_ms: u64) -> bool {
+        now_ms.saturating_sub(report.at_ms) > MAX_REDATED_AGE_MS
+            && !report.rows.is_empty()
+            && report.rows.iter().all(|(label, _)| self.metrics.contains(&label.source))
     }
 
-    /// Returns each slave that the agent reports for, with the bytes that the cluster has not acknowledged yet.
-    pub(crate) fn pending_by_slave(&self) -> BTreeMap<String, u64> {
-        let mut pending: BTreeMap<String, u64> = self.live_teams().into_iter().map(|name| (name.clone(), 0)).collect();
-        for (owner, slave) in self.state().slaves() {
-            if owner.is_some() || self.is_slave || slave.next > 1 {
-                let sum = pending.entry(slave.slave.clone()).or_default();
-                *sum = sum.saturating_add(slave.own_pending_bytes());
+    /// Moves the smallest new teams to [`OTHER_TEAM`] if more than [`MAX_TEAMS`] have grown. Returns true in that case.
+    fn combine_surplus_teams(&self, counter: &CounterConfig, rows: &mut Rows) -> bool {
+        let surplus = rows.keys().flatten().count().saturating_sub(MAX_TEAMS);
+        if surplus == 0 {
+            return false;
+        }
+
+        let rank = |(slave, rows): (&Option<String>, &BTreeMap<Label, u64>)| {
+            Some((self.state().others.contains_key(slave.as_ref()?), total(rows.values().copied()), slave.clone()))
+        };
+        let ranked: BTreeSet<_> = rows.iter().filter_map(rank).collect();
+        for (_, _, slave) in ranked.into_iter().take(surplus) {
+            for (label, bytes) in rows.remove(&slave).unwrap_or_default() {
+                add(rows, counter.slave_of(OTHER_TEAM), label, bytes);
             }
         }
-        pending
+        true
     }
+
+    /// Returns the steps that report rows, spread over the time since `since_ms`.
+    fn spread_rows(&self, rows: &Rows, since_ms: u64, now_ms: u64) -> Vec<Step> {
+        let periods = periods(since_ms, now_ms, rows.values().map(BTreeMap::len).sum());
+        let mut steps = Vec::new();
+        for (owner, rows) in rows {
+            let owner = owner.as_ref();
+            steps.extend(owner.into_iter().flat_map(|slave| self.enroll(slave, now_ms)));
+
+            let shares = periods.iter().filter_map(|period| {
+                let shares = rows.iter().map(|(label, bytes)| (label.clone(), period.share(*bytes)));
+                let shares: BTreeMap<Label, u64> = shares.filter(|(_, bytes)| *bytes > 0).collect();
+                (!shares.is_empty()).then_some((period.at_ms, shares))
+            });
+            let mut open = self.state().of(owner).and_then(|slave| slave.open.as_ref());
+            for (number, (at_ms, shares)) in shares.enumerate() {
+                if number > 0 {
+                    steps.push(Step::Sealed { at_ms }.of(owner));
+                }
+                steps.extend(self.report_rows(open.take(), shares, at_ms).into_iter().map(|step| step.of(owner)));
+            }
+        }
+        steps
+    }
+}
+
+fn rows(counter: &CounterConfig, grown: &[(&Series, u64)]) -> Rows {
+    let mut rows = Rows::new();
+    for (series, bytes) in grown {
+        let mut label = counter.label.clone();
+        if !series.sourcetype.is_empty() {
+            label.sourcetype.clone_from(&series.sourcetype);
+        }
+        add(&mut rows, counter.slave_of(&series.team), label, *bytes);
+    }
+    rows
+}
+
+fn add(rows: &mut Rows, slave: Option<String>, label: Label, bytes: u64) {
+    let sum = rows.entry(slave).or_default().entry(label).or_default();
+    *sum = sum.saturating_add(bytes);
 }

@@ -4,6 +4,7 @@
 pub(crate) mod counters;
 pub(crate) mod resending;
 pub(crate) mod sending;
+pub(crate) mod teams;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,7 +20,7 @@ use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS, SLOT_MS};
 use crate::spool::Spool;
 use crate::spool::kept::Kept;
 use crate::spool::known_cluster::KnownCluster;
-use crate::spool::state::{AgentState, Label, Step};
+use crate::spool::state::{AgentState, Label, OpenReport, Step};
 
 /// Maximum size of the rows in one write to the spool, in bytes.
 const MAX_ROUND_BYTES: u64 = 32 << 20;
@@ -53,6 +54,12 @@ pub(crate) struct Meter {
     usage_logs: UsageLogs,
     /// The latest scrape of each counter, by key.
     scrapes: BTreeMap<String, counters::Latest>,
+    /// The names of the counters' metrics.
+    metrics: BTreeSet<String>,
+    /// The time at which each team last had usage, or at which this process first saw it.
+    active_ms: BTreeMap<String, u64>,
+    /// True if the cluster is known to accept check-ins.
+    pub(crate) is_tracked: bool,
     /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
     is_slave: bool,
     full: bool,
@@ -76,6 +83,9 @@ impl Meter {
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
             scrapes: BTreeMap::new(),
+            metrics: BTreeSet::new(),
+            active_ms: BTreeMap::new(),
+            is_tracked: false,
             full: false,
         }
     }
@@ -107,7 +117,7 @@ impl Meter {
         }
         let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         let mut steps = round.steps;
-        steps.extend(self.report_rows(None, round.rows, now_ms));
+        steps.extend(self.report_rows(self.state().open.as_ref(), round.rows, now_ms));
         let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
         let committed = self.spool.commit(steps);
@@ -142,10 +152,10 @@ impl Meter {
 
     /// Returns the steps that add rows to a slave's open report, and that start the next report when it becomes too
     /// large or too old.
-    fn report_rows(&self, owner: Option<&String>, rows: BTreeMap<Label, u64>, now_ms: u64) -> Vec<Step> {
+    fn report_rows(&self, open: Option<&OpenReport>, rows: BTreeMap<Label, u64>, now_ms: u64) -> Vec<Step> {
         let mut steps = Vec::new();
         let seal = Step::Sealed { at_ms: now_ms };
-        let (mut size, mut count) = match self.state().of(owner).and_then(|slave| slave.open.as_ref()) {
+        let (mut size, mut count) = match open {
             Some(open) if !rows.is_empty() && open.at_ms / SLOT_MS != now_ms / SLOT_MS => {
                 steps.push(seal.clone());
                 (0, 0)
@@ -170,7 +180,7 @@ impl Meter {
         if !chunk.is_empty() {
             steps.push(Step::Measured { at_ms: now_ms, rows: chunk, weight: chunk_weight });
         }
-        steps.into_iter().map(|step| step.of(owner)).collect()
+        steps
     }
 
     /// Seals the open report. While other reports wait for the cluster, rows keep accumulating instead, unless `all` is

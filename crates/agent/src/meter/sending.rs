@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use quartermaster_client::{ClientError, Delivery, LeftClusters, Report, ReportResult};
+use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 
 use crate::error::AgentError;
 use crate::meter::Meter;
@@ -158,16 +159,8 @@ impl Meter {
                     steps.push(Step::Counted { epoch, sequence }.of(owner));
                 }
                 Verdict::Renumber => drop(taken.entry(owner).or_default().insert(sequence)),
-                Verdict::Redate => {
-                    tracing::warn!(
-                        slave = report.slave,
-                        sequence,
-                        time = report.time,
-                        "the report's license day is closed; resending it for the current day"
-                    );
-                    self.redated_reports.insert((report.slave.clone(), epoch, sequence));
-                    outcome = ResponseOutcome::Retry;
-                }
+                Verdict::Redate if self.redate(owner, report, now_ms) => outcome = ResponseOutcome::Retry,
+                Verdict::Redate => steps.push(Step::SetAside { epoch, sequence }.of(owner)),
                 Verdict::SetAside if self.set_aside(report, result)? => {
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
@@ -187,7 +180,7 @@ impl Meter {
                 steps.push(Step::Sent(*before).of(owner));
                 if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
                     log_copy(slave, taken);
-                    steps.push(Step::Renumbered { epoch: fresh_name(), after: *before }.of(owner));
+                    steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.of(owner));
                     outcome = ResponseOutcome::Retry;
                 }
             }
@@ -203,6 +196,21 @@ impl Meter {
             }
             Err(error) => self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry),
         }
+    }
+
+    /// Marks a report whose license day is closed to be resent for the current day. Returns false if it must not be.
+    fn redate(&mut self, owner: Option<&String>, report: &Report, now_ms: u64) -> bool {
+        let Report { slave, time, .. } = report;
+        let (epoch, sequence) = (report.epoch.clone().unwrap_or_default(), report.sequence.unwrap_or_default());
+        let sealed = self.state().of(owner).and_then(|slave| slave.report(&epoch, sequence));
+        if let Some(old) = sealed.filter(|sealed| self.is_old_counter_report(sealed, now_ms)) {
+            tracing::warn!(slave, time, bytes = old.bytes(), "the report's license day is closed; it is not counted");
+            return false;
+        }
+
+        tracing::warn!(slave, sequence, time, "the report's license day is closed; resending it for the current day");
+        self.redated_reports.insert((slave.clone(), epoch, sequence));
+        true
     }
 
     /// Writes a report that will never be counted to a file for inspection. Returns false if that file is full.
@@ -262,6 +270,12 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
              both copies are running, give one of them its own slave GUID and an empty state_dir, and start it with \
              --existing skip"
     );
+}
+
+/// Returns a new epoch for a slave, in which a transient slave stays transient.
+fn next_epoch(slave: &AgentState) -> String {
+    let prefix = if slave.epoch.starts_with(EPOCH_PREFIX) { EPOCH_PREFIX } else { "" };
+    format!("{prefix}{}", fresh_name())
 }
 
 /// Returns a new unique name for an epoch or a slave.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report, Request};
-use quartermaster_types::api::Headroom;
+use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
 use crate::clock::now_ms;
@@ -122,16 +122,26 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
 
     /// Asks for the usage and quotas of these slaves' pools.
     pub(crate) async fn headroom(&mut self, slaves: &[String]) -> Result<Headroom, ClientError> {
+        self.ask(async |client| client.headroom(slaves).await).await
+    }
+
+    /// Tells the cluster about the agent's problems and gates.
+    pub(crate) async fn check_in(&mut self, check_in: &AgentCheckIn) -> Result<(), ClientError> {
+        self.ask(async |client| client.send(Request::post(["agents"]).json(check_in)).await.map(drop)).await
+    }
+
+    /// Sends a request that is safe to repeat, first to the configured nodes and then to the other members.
+    async fn ask<T>(&mut self, request: impl AsyncFn(Client) -> Result<T, ClientError>) -> Result<T, ClientError> {
         self.check_login()?;
         if self.login.has_changed() {
             self.client = None;
         }
         let client = self.client()?;
-        let mut result = self.first_choice(&client).headroom(slaves).await;
+        let mut result = Box::pin(request(self.first_choice(&client))).await;
         if result.as_ref().is_err_and(|error| error.retry_after().is_none() && !error.tried().is_empty())
             && let Some(others) = client.with_other_nodes(&self.members)
         {
-            result = others.headroom(slaves).await;
+            result = Box::pin(request(others)).await;
         }
         self.note(result.as_ref().err());
         result

@@ -32,35 +32,74 @@ pub(crate) struct Process {
     pub(crate) uptime_ms: Option<i64>,
 }
 
+/// What the agent remembers about a series. Times are on the agent's clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Known {
+    /// The value up to which the series has been counted; NaN if that is unknown.
+    pub(crate) value: Value,
+    /// The time since which the series has been missing from the responses.
+    pub(crate) missing_ms: Option<u64>,
+    /// The last time at which a response had samples of the series with different values.
+    pub(crate) conflict_ms: Option<u64>,
+}
+
+/// The last attempt to scrape a counter that was worth storing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Previous {
+    /// No scrape has succeeded yet. These are the time and the machine's uptime at the first failure.
+    Failed { at_ms: u64, uptime_ms: Option<i64> },
+    Scraped {
+        /// `None` if version 0.4 stored the scrape without a time.
+        at_ms: Option<u64>,
+        /// `None` if the process does not expose its start time.
+        process: Option<Process>,
+    },
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CounterState {
-    /// `None` if the process does not expose its start time.
-    pub(crate) process: Option<Process>,
-    pub(crate) values: BTreeMap<SeriesId, Value>,
+    pub(crate) previous: Option<Previous>,
+    pub(crate) series: BTreeMap<SeriesId, Known>,
 }
 
 /// The difference between two scrapes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CounterChange {
-    pub(crate) process: Option<Process>,
-    /// The new values; `None` for a series that has ended.
-    pub(crate) values: Vec<(SeriesId, Option<Value>)>,
+    pub(crate) previous: Previous,
+    /// The changed series; `None` for one that is forgotten.
+    pub(crate) series: Vec<(SeriesId, Option<Known>)>,
+}
+
+/// A [`CounterChange`] as version 0.4 stored it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CounterChangeV4 {
+    process: Option<Process>,
+    values: Vec<(SeriesId, Option<Value>)>,
+}
+
+impl From<CounterChangeV4> for CounterChange {
+    fn from(CounterChangeV4 { process, values }: CounterChangeV4) -> CounterChange {
+        let at_ms = process.and_then(|process| u64::try_from(process.scraped_ms).ok());
+        let known = |value| Known { value, missing_ms: None, conflict_ms: None };
+        let series = values.into_iter().map(|(id, value)| (id, value.map(known))).collect();
+        CounterChange { previous: Previous::Scraped { at_ms, process }, series }
+    }
 }
 
 impl CounterState {
     pub(crate) fn apply(&mut self, change: CounterChange) {
-        self.process = change.process;
-        for (series, value) in change.values {
-            match value {
-                Some(value) => self.values.insert(series, value),
-                None => self.values.remove(&series),
+        self.previous = Some(change.previous);
+        for (id, known) in change.series {
+            match known {
+                Some(known) => self.series.insert(id, known),
+                None => self.series.remove(&id),
             };
         }
     }
 
     /// Returns the change that turns an empty state into this one.
-    pub(crate) fn as_change(&self) -> CounterChange {
-        let values = self.values.iter().map(|(series, value)| (*series, Some(*value))).collect();
-        CounterChange { process: self.process, values }
+    pub(crate) fn as_change(&self) -> Option<CounterChange> {
+        let series = self.series.iter().map(|(id, known)| (*id, Some(*known))).collect();
+        Some(CounterChange { previous: self.previous?, series })
     }
 }

@@ -36,7 +36,7 @@ const LOCK: &str = "lock";
 /// The format number of a frame's body.
 const FORMAT: u8 = 1;
 /// The highest format number; see [`Step::format`].
-const NEWEST_FORMAT: u8 = 4;
+const NEWEST_FORMAT: u8 = 5;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
 /// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to
@@ -259,7 +259,8 @@ fn encode_state(state: &AgentState) -> Vec<u8> {
         bytes.extend_from_slice(&frame(&Frame::Steps(vec![step])));
     }
     for (key, counter) in &state.counters {
-        bytes.extend_from_slice(&frame(&Frame::Steps(vec![Step::Scraped(key.clone(), counter.as_change())])));
+        let step = counter.as_change().map(|change| Step::Scraped(key.clone(), change));
+        bytes.extend_from_slice(&frame(&Frame::Steps(Vec::from_iter(step))));
     }
     bytes
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::file::{FileId, Mark};
-use crate::spool::counters::{CounterChange, CounterState};
+use crate::spool::counters::{CounterChange, CounterChangeV4, CounterState};
 use crate::spool::seen::Seen;
 
 /// The fields that distinguish the rows of a report; an empty one is left out of the report.
@@ -185,7 +185,7 @@ pub(crate) enum Step {
     },
     /// The cluster counted a report.
     Counted { epoch: String, sequence: u64 },
-    /// The cluster will never count a report; it has been written to another file.
+    /// The cluster will never count a report.
     SetAside { epoch: String, sequence: u64 },
     /// Reports of the current epoch up to this sequence are about to be sent; those after it never were.
     Sent(u64),
@@ -213,10 +213,14 @@ pub(crate) enum Step {
     Seen(LogId, Seen),
     /// A watch leaves out lines before this time.
     Cutoff(String, u64),
-    /// A counter was scraped.
-    Scraped(String, CounterChange),
+    /// A counter was scraped by version 0.4.
+    ScrapedV4(String, CounterChangeV4),
     /// A counter is no longer configured.
     ForgottenCounter(String),
+    /// A counter was scraped, or its first scrape failed.
+    Scraped(String, CounterChange),
+    /// Another slave is idle, and has no pending reports.
+    ForgottenSlave(String),
 }
 
 impl Step {
@@ -238,7 +242,8 @@ impl Step {
             | Step::Read(..)
             | Step::ForgottenLog(_) => 2,
             Step::Seen(..) | Step::Cutoff(..) => 3,
-            Step::Scraped(..) | Step::ForgottenCounter(_) => 4,
+            Step::ScrapedV4(..) | Step::ForgottenCounter(_) => 4,
+            Step::Scraped(..) | Step::ForgottenSlave(_) => 5,
         }
     }
 
@@ -343,8 +348,15 @@ impl AgentState {
             Step::ForgottenLog(log) => drop((self.logs.remove(&log), self.seen.remove(&log))),
             Step::Seen(log, seen) => drop(self.seen.insert(log, seen)),
             Step::Cutoff(watch, at_ms) => drop(self.cutoffs.insert(watch, at_ms)),
+            Step::ScrapedV4(key, change) => self.apply(Step::Scraped(key, change.into())),
             Step::Scraped(key, change) => self.counters.entry(key).or_default().apply(change),
             Step::ForgottenCounter(key) => drop(self.counters.remove(&key)),
+            Step::ForgottenSlave(slave) => {
+                if let Some(other) = self.others.remove(&slave) {
+                    self.counted_bytes = self.counted_bytes.saturating_add(other.counted_bytes);
+                    self.set_aside_bytes = self.set_aside_bytes.saturating_add(other.set_aside_bytes);
+                }
+            }
         }
     }
 

@@ -8,9 +8,11 @@ use proptest::prelude::*;
 
 use crate::config::AgentSettings;
 use crate::config::counter::CounterConfig;
+use crate::counter::increase::MAX_MISSING_SERIES;
 use crate::counter::scrape::Scrape;
-use crate::meter::counters::MAX_TEAMS;
+use crate::meter::teams::MAX_TEAMS;
 use crate::spool::frames;
+use crate::spool::state::Step;
 use crate::tests::fixture::Fixture;
 
 const COUNTER: &str = "[[counter]]\nurl = 'http://localhost:1/metrics'\nmetric = 'b'\n";
@@ -20,12 +22,12 @@ fn decide(text: &str) -> Result<Vec<CounterConfig>, String> {
     settings.decide().map(|config| config.counters).map_err(|error| error.to_string())
 }
 
-fn counter() -> CounterConfig {
+pub(super) fn counter() -> CounterConfig {
     decide(&format!("{COUNTER}slave_label = 't'\nsourcetype_label = 'app'\nmatch = {{ sink = '' }}")).unwrap().remove(0)
 }
 
 /// Counts a response that was received at a time on the server's clock and at an uptime, both in seconds.
-fn scrape_at(fixture: &mut Fixture, text: &str, time: i64, uptime: i64) -> Option<&'static str> {
+fn scrape_at(fixture: &mut Fixture, text: &str, time: i64, uptime: i64) -> Option<String> {
     let (counter, now_ms) = (counter(), fixture.now_ms);
     let scrape = Scrape::parse(text, &counter.settings, time * 1_000, Some(uptime * 1_000)).expect("valid");
     fixture.meter().count_scrape(&counter, &scrape, Instant::now(), now_ms).expect("counted")
@@ -38,7 +40,7 @@ fn added(fixture: &mut Fixture, text: &str) -> u64 {
     fixture.state().pending_bytes() - before
 }
 
-fn by_slave(fixture: &mut Fixture) -> BTreeMap<String, u64> {
+pub(super) fn by_slave(fixture: &mut Fixture) -> BTreeMap<String, u64> {
     fixture.send_all();
     let mut sums = BTreeMap::new();
     for report in &fixture.cluster.accepted {
@@ -54,17 +56,17 @@ fn increases_are_counted_across_resets_and_agent_restarts() {
         ("b{t=\"a\"} 1000\nb{t=\"nan\"} NaN\n", 0),
         ("b{t=\"a\"} 1010.7\nb{t=\"nan\"} 500\nb{t=\"a\",sink=\"archive\"} 99\nbb 99\n", 10),
         // The fractions add up, a new series counts in full, and a repeated one only once.
-        ("b{t=\"a\"} 1011.2\nb{t=\"nan\"} 501\nb{t=\"c\"} 2.05e+06\nb{t=\"c\"} 3e6\n", 2_050_002),
+        ("b{t=\"a\"} 1011.2\nb{t=\"nan\"} 501\nb{t=\"c\"} 2.05e+06\nb{t=\"c\"} 2050000\n", 2_050_002),
         ("b{t=\"a\"} NaN\nb{t=\"nan\"} -1\nb{t=\"c\"} +Inf\nb{t=\"d\"} 1e300\n", 0),
         ("b{t=\"a\"} 1012\nb{t=\"nan\"} 502\nb{t=\"c\"} 7\n", 9),
         ("", 0),
-        ("b{t=\"a\"} 2000\n", 2_000),
+        ("b{t=\"a\"} 2000\n", 988),
         ("b{app=\"\",t=\"a\"} 2000\n", 0),
     ] {
         assert_eq!(added(&mut fixture, text), bytes, "{text}");
         fixture.restart();
     }
-    let expected = [("a@h", 2_012), ("c@h", 2_050_007), ("nan@h", 2)].map(|(slave, bytes)| (slave.to_owned(), bytes));
+    let expected = [("a@h", 1_000), ("c@h", 2_050_007), ("nan@h", 2)].map(|(slave, bytes)| (slave.to_owned(), bytes));
     assert_eq!(by_slave(&mut fixture), BTreeMap::from(expected));
 }
 
@@ -111,22 +113,160 @@ fn teams_become_valid_slave_names_up_to_a_limit() {
     assert!(scrape_at(&mut fixture, &text, 0, 0).is_some_and(|why| why.contains("too many teams")));
     let (own, slaves) = (fixture.state().slave.clone(), by_slave(&mut fixture));
     let named = ["web_x___1@h", &format!("{}@h", "é".repeat(98)), &own, "(other)@h"].map(|slave| slaves[slave]);
-    assert_eq!((named, slaves.len()), ([1, 2, 4, 8 * (9 * MAX_TEAMS as u64 + 2)], MAX_TEAMS + 2));
+    assert_eq!((named, slaves.len()), ([1, 2, 4, 8 * 9 * MAX_TEAMS as u64], MAX_TEAMS + 4));
     let web = fixture.cluster.accepted.iter().find(|report| report.slave == "web_x___1@h").expect("a report");
     assert_eq!((web.rows[0].sourcetype.as_deref(), web.rows[0].host.as_deref()), (Some("nginx"), Some("h")));
 }
 
 #[test]
-fn idle_teams_report_only_while_their_counter_can_be_scraped() {
+fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scraped() {
     let mut fixture = Fixture::new();
+    added(&mut fixture, "");
     added(&mut fixture, "b{t=\"a\"} 5\n");
-    for (is_down, heartbeat, reports) in [(false, false, 0), (false, true, 1), (true, true, 1)] {
+    fixture.send_all();
+    for (is_down, is_tracked, heartbeat, reports) in
+        [(false, false, false, 1), (false, true, true, 1), (false, false, true, 2), (true, false, true, 2)]
+    {
         if is_down {
-            fixture.meter().scrape_failed(&counter());
+            fixture.meter().scrape_failed(&counter(), 1, None).unwrap();
         }
+        fixture.meter().is_tracked = is_tracked;
         fixture.meter().seal_teams(1, heartbeat).unwrap();
         fixture.send_all();
         assert_eq!(fixture.cluster.accepted.len(), reports);
+    }
+}
+
+#[test]
+fn an_idle_team_from_an_older_agent_becomes_transient_with_one_empty_report() {
+    let mut fixture = Fixture::new();
+    fixture.meter().spool.commit(vec![Step::Sealed { at_ms: 1 }.of(Some(&"a@h".to_owned()))]).unwrap();
+    fixture.meter().is_tracked = true;
+    added(&mut fixture, "b{t=\"a\"} 5\n");
+    for _ in 0..3 {
+        fixture.meter().seal_teams(1, true).unwrap();
+        fixture.send_all();
+    }
+
+    let epochs = fixture.cluster.accepted.iter().filter_map(|report| report.epoch.as_ref());
+    assert_eq!(epochs.map(|epoch| epoch.starts_with("qm-transient:")).collect::<Vec<_>>(), [false, true]);
+}
+
+#[test]
+fn a_returning_series_counts_its_increase_unless_it_is_known_to_reset() {
+    for (setting, expected) in [("", 400_100), ("resets_when_missing = true", 800_100)] {
+        let (mut fixture, counter) = (Fixture::new(), decide(&format!("{COUNTER}{setting}")).unwrap().remove(0));
+        for text in ["b 0\n", "b 400000\n", "", "b 400100\n"] {
+            let scrape = Scrape::parse(text, &counter.settings, 0, None).unwrap();
+            fixture.meter().count_scrape(&counter, &scrape, Instant::now(), 1).unwrap();
+            fixture.restart();
+        }
+        assert_eq!(fixture.state().pending_bytes(), expected);
+    }
+}
+
+#[test]
+fn two_counters_with_the_same_labels_are_a_problem_and_never_look_like_a_reset() {
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "");
+    let problem = scrape_at(&mut fixture, "b{t=\"a\"} 10\nb{t=\"a\"} 50\n", 0, 0).unwrap();
+    assert!(problem.contains("duplicated") && problem.ends_with("b{t=\"a\"}"), "{problem}");
+
+    for (hours, value, bytes) in [(0, 11, 0), (0, 52, 2), (1, 12, 0), (0, 15, 3), (0, 4, 4)] {
+        fixture.now_ms += hours * 3_600_000;
+        assert_eq!(added(&mut fixture, &format!("b{{t=\"a\"}} {value}\n")), bytes, "{value}");
+    }
+}
+
+#[test]
+fn a_process_that_starts_after_the_first_attempt_counts_from_zero() {
+    // The exporter's clock reads 1,000 at the scrape, which is 30 seconds of uptime after the failed attempt.
+    for (start, clock_seconds, expected) in [("975", 30, 2_000), ("960", 30, 0), ("960", 3_600, 0), ("NaN", 30, 0)] {
+        let mut fixture = Fixture::new();
+        let now_ms = fixture.now_ms;
+        fixture.meter().scrape_failed(&counter(), now_ms, Some(100_000)).unwrap();
+        fixture.restart();
+        fixture.meter().scrape_failed(&counter(), now_ms + 20_000, Some(120_000)).unwrap();
+
+        fixture.now_ms += clock_seconds * 1_000;
+        scrape_at(&mut fixture, &format!("b 2000\nprocess_start_time_seconds {start}\n"), 1_000, 130);
+        assert_eq!(fixture.state().pending_bytes(), expected, "{start}");
+    }
+}
+
+/// Returns an agent that was stopped at 2023-11-15T06:00Z for three days, during which a team sent 1,000 bytes an hour.
+fn after_three_days() -> Fixture {
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "b{t=\"a\"} 0\n");
+    fixture.now_ms = 1_700_028_000_000;
+    added(&mut fixture, "b{t=\"a\"} 0\n");
+
+    fixture.restart();
+    fixture.meter().configure_counters(&[counter()]).unwrap();
+    fixture.now_ms += 72 * 3_600_000;
+    added(&mut fixture, "b{t=\"a\"} 72000\n");
+    fixture
+}
+
+#[test]
+fn an_increase_is_spread_over_the_time_since_the_previous_scrape() {
+    let mut fixture = after_three_days();
+    fixture.send_all();
+
+    let mut days = BTreeMap::new();
+    for report in &fixture.cluster.accepted {
+        *days.entry(&report.time.as_ref().unwrap()[8..10]).or_insert(0) += report.rows[0].bytes;
+    }
+    assert_eq!(days, BTreeMap::from([("15", 18_000), ("16", 24_000), ("17", 24_000), ("18", 6_000)]));
+}
+
+#[test]
+fn bytes_that_are_too_old_for_their_day_do_not_count_toward_today() {
+    let mut fixture = after_three_days();
+    fixture.now_ms += 5 * 86_400_000;
+    fixture.cluster.too_old = true;
+    fixture.send_all();
+    assert_eq!((fixture.cluster.bytes(), fixture.state().others["a@h"].set_aside_bytes), (0, 72_000));
+}
+
+#[test]
+fn the_state_stops_growing_while_names_come_and_go() {
+    let mut fixture = Fixture::new();
+    added(&mut fixture, "");
+    let mut sizes = Vec::new();
+    for round in 0..25 {
+        fixture.now_ms += 1_000;
+        let names: Vec<String> = (0..800).map(|number| format!("b{{t=\"pr-{round:02}-{number:03}\"}} 1\n")).collect();
+        added(&mut fixture, &names.concat());
+        fixture.send_all();
+        sizes.push((fixture.state().others.len(), fixture.state().counters[&counter().key].series.len()));
+    }
+    assert_eq!(sizes[15..], [(MAX_TEAMS + 800, MAX_MISSING_SERIES + 800); 10]);
+
+    // The second team's slave was forgotten, but its series is still remembered.
+    fixture.now_ms += 1_000;
+    added(&mut fixture, "b{t=\"pay\"} 5000\nb{t=\"pr-20-000\"} 3\n");
+    assert_eq!(fixture.meter().pending_by_slave()[1], ("pay@h".to_owned(), 5_000));
+    let slaves = by_slave(&mut fixture);
+    assert_eq!((slaves["pay@h"], slaves["pr-20-000@h"], slaves.len()), (5_000, 3, 20_001));
+
+    fixture.now_ms += 2 * 86_400_000;
+    fixture.meter().is_tracked = true;
+    added(&mut fixture, "");
+    fixture.restart();
+    assert_eq!((fixture.state().others.len(), fixture.state().counted_bytes), (0, 25_002));
+}
+
+#[test]
+fn match_takes_lists_and_exclusions() {
+    let text = "b{t=\"a\"} 1\nb{t=\"b\"} 2\nb{t=\"c\"} 4\nb 8\n";
+    let table = |condition: &str| format!("{COUNTER}match.t = {condition}\n");
+    for (condition, sum) in [("['a', 'c']", 5), ("{ not = 'a' }", 14), ("{ not = ['b', ''] }", 5)] {
+        let scrape = Scrape::parse(text, &decide(&table(condition)).unwrap()[0].settings, 0, None).unwrap();
+        assert_eq!(scrape.series.values().map(|series| series.value as u64).sum::<u64>(), sum, "{condition}");
+    }
+    for (other, is_disjoint) in [("'a'", true), ("['a', 'b']", false), ("{ not = 'b' }", false)] {
+        assert_eq!(decide(&(table("{ not = 'a' }") + &table(other))).is_ok(), is_disjoint, "{other}");
     }
 }
 
@@ -143,7 +283,7 @@ fn the_spool_needs_this_version_only_while_counters_are_configured() {
     fixture.meter().spool.rewrite().unwrap();
     fixture.restart();
     fixture.meter().configure_counters(&[counter()]).unwrap();
-    assert_eq!((added(&mut fixture, "b 9\n"), newest_format(&fixture)), (1, Some(4)));
+    assert_eq!((added(&mut fixture, "b 9\n"), newest_format(&fixture)), (1, Some(5)));
     fixture.meter().configure_counters(&[]).unwrap();
     fixture.append("a.log", b"12");
     assert_eq!((fixture.finish(), newest_format(&fixture)), (10, Some(2)));

@@ -180,11 +180,73 @@ fn gates_that_cannot_work_are_rejected() {
         ("command = ['systemctl reload vector']", "absolute path"),
         ("file = '/a'\nclose_at = '98'", "invalid close_at"),
         ("file = '/a'\nclose_at = 'NaN%'", "invalid close_at"),
-        ("file = '/a'\nnear_at = '99%'", "less than close_at"),
+        ("file = '/a'\nnear_at = '99%'\nclose_at = '98%'", "less than close_at"),
+        ("file = '/a'\nclose_at = 98", "'98%'"),
         ("file = '/a'\ncheck_interval_ms = 0", "check_interval_ms must be between"),
     ] {
         assert!(decide(gate).is_err_and(|error| error.contains(why)), "{gate}");
     }
-    let thresholds = decide("file = '/a'\nclose_at = '50.5%'").unwrap().thresholds;
-    assert_eq!((thresholds.near_at, thresholds.close_at), (4_545, 5_050));
+}
+
+#[test]
+fn the_pool_decides_unless_the_agent_has_its_own_threshold() {
+    let opened = json!({"open_until": "2026-12-01T23:59:30Z"});
+    for (own, changes, used, expected) in [
+        ("", json!({}), 599, "open"),
+        ("", json!({}), 600, "near"),
+        ("", json!({}), 700, "closed"),
+        ("close_at = '98%'", json!({}), 700, "near"),
+        ("close_at = '50.5%'", json!({}), 454, "open"),
+        ("close_at = '50.5%'", json!({}), 455, "near"),
+        ("close_at = '50.5%'", json!({}), 505, "closed"),
+        ("close_at = '50%'", json!({"warn_only": true}), 5_000, "near"),
+        ("close_at = '50%'", opened, 5_000, "open"),
+        ("close_at = '50%'", json!({"budget_bytes": null}), 5_000, "open"),
+    ] {
+        let mut gate = json!({"budget_bytes": 1_000, "near_at": "60%", "close_at": "70%", "warn_only": false});
+        gate.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+        // The license has expired, which makes no difference.
+        let pool = json!({"used_bytes": used, "quota_bytes": 0, "state": "over", "gate": gate});
+        let (site, mut response) = (Site::new(), headroom(0, 0));
+        response.pools.insert("w".to_owned(), serde_json::from_value(pool).unwrap());
+
+        site.open(own, NOW_MS).update(response, &BTreeMap::new(), NOW_MS);
+        assert!(site.file().contains(&format!("web,{expected},")), "{own} {changes} {used}: {}", site.file());
+    }
+}
+
+#[test]
+fn an_expired_license_on_an_older_node_closes_nothing() {
+    let (site, mut response) = (Site::new(), headroom(100, 100));
+    response.pools.values_mut().for_each(|pool| pool.quota_bytes = 0);
+    site.open("", NOW_MS).update(response, &BTreeMap::new(), NOW_MS);
+    assert_eq!(site.file(), OPEN);
+}
+
+#[test]
+fn a_state_is_enforced_only_after_the_command_has_succeeded() {
+    let site = Site::new();
+    let open = || site.open("command = ['/bin/true']", NOW_MS);
+    let mut budget = open();
+    budget.update(headroom(980, 0), &BTreeMap::new(), NOW_MS);
+    budget.end_command(budget.changes(), Err("failed".to_owned()));
+    assert_eq!(budget.enforced(), []);
+
+    budget.end_command(budget.changes(), Ok(()));
+    let expected = json!([{"pool": "w", "slave": "web@h", "state": "closed", "until": "2026-12-02T00:00:00.000Z"}]);
+    assert_eq!([json!(budget.enforced()), json!(open().enforced())], [expected.clone(), expected]);
+}
+
+#[test]
+fn idle_names_do_not_displace_a_closed_team() {
+    let site = Site::new();
+    let mut budget = site.open("", NOW_MS);
+    budget.update(headroom(980, 0), &BTreeMap::new(), NOW_MS);
+    let unconfirmed = budget.unconfirmed(&headroom(980, 980));
+    assert_eq!(unconfirmed, ["shop@h"]);
+
+    let known: Vec<_> = (0..5_000).map(|number| (format!("pr-{number}@h"), 0)).collect();
+    let slaves = budget.slaves_to_check(&known, &unconfirmed);
+    assert_eq!(slaves.len(), 2_000);
+    assert!(["pr-0@h", "shop@h", "web@h"].iter().all(|slave| slaves.iter().any(|one| one == slave)));
 }

@@ -4,6 +4,7 @@ mod age;
 mod archives_and_links;
 mod counters;
 mod crash;
+mod exporter;
 mod exposition;
 mod files;
 pub(crate) mod fixture;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_types::api::OLD_AGENTS_WARNING;
 use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 
@@ -175,6 +176,10 @@ fn side_effects(found: &Current, plan: &Ordered) -> Vec<String> {
         .filter(|step| found.used_pools.contains(&step.name))
         .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
+    let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
+    if changes.any(|change| change.field == "warn_only" && change.after == true) {
+        warnings.push(OLD_AGENTS_WARNING.to_owned());
+    }
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
         warnings.push(format!("your own account will lose these permissions: {}", lost.join(", ")));

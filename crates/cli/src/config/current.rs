@@ -178,7 +178,16 @@ impl Current {
                 (Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)), Some(Names::from_iter(pool.slaves)));
             pools.insert(
                 pool.name,
-                Pool { stack: Some(pool.stack), quota, slaves, description: Some(pool.description), owner },
+                Pool {
+                    stack: Some(pool.stack),
+                    quota,
+                    slaves,
+                    description: Some(pool.description),
+                    owner,
+                    near_at: pool.gate.map(|gate| gate.near_at),
+                    close_at: pool.gate.map(|gate| gate.close_at),
+                    warn_only: pool.gate.map(|gate| gate.warn_only),
+                },
             );
         }
         self.config.pools = Some(pools);
@@ -193,7 +202,14 @@ impl Current {
                 let name = format!("{AUTOMATIC_PREFIX}{stack}");
                 let (quota, slaves) = (Some(Quota::Max), Some(Names::from(["*".to_owned()])));
                 let owner = self.rules.has_pool_owners().then(String::new);
-                let pool = Pool { stack: Some(stack.clone()), quota, slaves, description: Some(name.clone()), owner };
+                let pool = Pool {
+                    stack: Some(stack.clone()),
+                    quota,
+                    slaves,
+                    description: Some(name.clone()),
+                    owner,
+                    ..Pool::default()
+                };
                 self.config.pools.get_or_insert_default().entry(name).or_insert(pool);
             }
             let volume = self.stacks.entry(stack).or_default();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use quartermaster_types::api::{GroupLink, TrustRule};
+use quartermaster_types::api::{GroupLink, Percent, TrustRule};
 use quartermaster_types::text::without_values;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
@@ -78,6 +78,9 @@ pub(super) struct Pool {
     pub(super) description: Option<String>,
     /// The user group that owns the pool; empty for none.
     pub(super) owner: Option<String>,
+    pub(super) near_at: Option<Percent>,
+    pub(super) close_at: Option<Percent>,
+    pub(super) warn_only: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

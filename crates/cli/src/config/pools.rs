@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
-use quartermaster_client::types::{NewPool, PoolChanges, QuotaWord};
+use quartermaster_client::types::{NewPool, Percent, PoolChanges, QuotaWord};
+use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange};
 use quartermaster_core::domain::name::{self, check_text};
 use quartermaster_core::domain::pool::{AUTOMATIC_PREFIX, MAX_DESCRIPTION_CHARS, MAX_NAMED_SLAVES, MAX_POOLS};
 use quartermaster_core::domain::rules::Rules;
@@ -33,6 +34,11 @@ impl Pool {
 
     fn is_max(&self) -> bool {
         self.quota == Some(Quota::Max)
+    }
+
+    fn policy(&self) -> PolicyChange {
+        let [near_at, close_at] = [self.near_at, self.close_at].map(|percent| percent.map(|percent| percent.0));
+        PolicyChange { near_at, close_at, warn_only: self.warn_only }
     }
 
     fn slaves(&self) -> impl Iterator<Item = &String> {
@@ -96,15 +102,33 @@ fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
         let slaves = later.slaves().cloned().collect();
         let description = later.description.clone();
         let owner = later.owner.clone().filter(|owner| !owner.is_empty());
+        let Pool { near_at, close_at, warn_only, .. } = *later;
         if let Some(before) = before {
             let slaves = (before.slaves != later.slaves).then_some(slaves);
             // Older nodes reject `owner`, so it is only sent when it changes.
             let owner = (before.owner != later.owner).then_some(owner);
-            let changes = PoolChanges { quota: Some(quota), slaves, append_slaves: false, description, owner };
+            let changes = PoolChanges {
+                quota: Some(quota),
+                slaves,
+                append_slaves: false,
+                description,
+                owner,
+                near_at,
+                close_at,
+                warn_only,
+            };
             return Request::edit_pool(name, &changes);
         }
         let description = description.unwrap_or_default();
-        Request::create_pool(&NewPool { slaves, description, owner, ..NewPool::new(name, later.stack(), quota) })
+        Request::create_pool(&NewPool {
+            slaves,
+            description,
+            owner,
+            near_at,
+            close_at,
+            warn_only,
+            ..NewPool::new(name, later.stack(), quota)
+        })
     })
 }
 
@@ -121,6 +145,7 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         }
         check_name("pools", "pool", name, before)?;
         let (wanted, old) = (wanted.clone(), before.cloned().unwrap_or_default());
+        let gate = gate(goal, name, &wanted, &old)?;
         let stack = wanted.stack.map_or_else(|| old.stack().to_owned(), |stack| stack.to_ascii_lowercase());
         if !goal.found.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
             return Err(fault(
@@ -142,7 +167,7 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
         let owner = owner(goal, name, wanted.owner, old.owner)?;
         let description = Some(description);
-        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner });
+        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner, ..gate });
     }
     // An automatic pool is only pruned if the file gives its MAX or its `*` to another pool.
     let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
@@ -159,6 +184,23 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         ));
     }
     Ok(end)
+}
+
+/// Returns the settings of a pool's gate after the plan has run. They also apply if the pool is recreated.
+fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, Fault> {
+    let at = ["pools", name];
+    if wanted.policy() != PolicyChange::default() && !goal.found.rules.has_gates() {
+        return Err(fault(&at, "a gate's settings require a cluster upgrade: run quartermaster cluster upgrade"));
+    }
+
+    let policy = GatePolicy::default().with(old.policy()).with(wanted.policy());
+    policy.check().map_err(refused(&at))?;
+    Ok(Pool {
+        near_at: wanted.near_at.or(old.near_at).map(|_| Percent(policy.near_at)),
+        close_at: wanted.close_at.or(old.close_at),
+        warn_only: wanted.warn_only.or(old.warn_only),
+        ..Pool::default()
+    })
 }
 
 /// Returns a pool's owner after the plan has run, or `None` if the cluster does not support owners.

@@ -52,9 +52,9 @@ pub(super) struct Step {
 /// A field that differs, with its values as the file writes them.
 #[derive(Debug, Serialize)]
 pub(super) struct Change {
-    field: String,
+    pub(super) field: String,
     before: Value,
-    after: Value,
+    pub(super) after: Value,
 }
 
 impl Step {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::types::{
-    BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GrantRequest, Group, GroupLinks,
+    BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group, GroupLinks,
     IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedSlaves, NewChoice, NewKey,
     NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket, NewToken, NewUser, NewUserGroup, Pool,
     PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
@@ -176,6 +176,21 @@ writes! {
     /// Changes a pool.
     fn edit_pool(name: &str, changes: &PoolChanges) -> Pool {
         Request::patch(["pools", name]).json(changes)
+    }
+
+    /// Keeps a pool's gate open for a time, whatever its usage is.
+    fn open_gate(pool: &str, opening: &GateOpening) -> Pool {
+        Request::put(["pools", pool, "opening"]).json(opening)
+    }
+
+    /// Cancels the opening of a pool's gate.
+    fn cancel_opening(pool: &str) {
+        Request::delete(["pools", pool, "opening"])
+    }
+
+    /// Forgets the agents on a host.
+    fn forget_agents(host: &str) {
+        Request::delete(["agents", host])
     }
 
     /// Deletes a pool.

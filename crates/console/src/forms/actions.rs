@@ -178,6 +178,42 @@ const POOLS: &[Action] = &[
         ..action("edit-pool", "Edit pool", "Edit", "editPool")
     },
     Action {
+        subject: Subject::Gate,
+        fields: &[
+            field(
+                "near_at",
+                "Near at",
+                Kind::Name,
+                "The share of the quota at which the owner is warned, such as 90%.",
+            ),
+            field("close_at", "Close at", Kind::Name, "The share of the quota at which the gate closes, such as 98%."),
+            field("warn_only", "Warn only", Kind::Flag, "Never close the gate."),
+        ],
+        effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode. Agents \
+            of version 0.4 ignore all of these settings.",
+        then: Then::Page("pool"),
+        ..action("edit-gate", "Edit gate", "Edit gate", "editPool")
+    },
+    Action {
+        subject: Subject::Item("pools", name!(Pool.name)),
+        fields: &[field(
+            "until",
+            "Until",
+            Kind::NameOrNull,
+            "A duration such as 2h, or a time such as 2026-11-30 18:00. Leave empty for the end of the license day.",
+        )],
+        effect: "The pool's logs pass even if its budget is spent, and still count against the license. Agents of \
+            version 0.4 ignore this.",
+        then: Then::Page("pool"),
+        ..action("open-gate", "Open gate", "Open gate", "openGate")
+    },
+    Action {
+        subject: Subject::Item("pools", name!(Pool.name)),
+        effect: "The gate closes again if the pool's budget is spent.",
+        then: Then::Page("pool"),
+        ..action("cancel-opening", "End opening", "End opening", "cancelOpening")
+    },
+    Action {
         subject: Subject::Pool,
         effect: "The pool's slaves move to the next pool whose pattern matches them, or to the pool that accepts all \
             slaves. If there is none, they have no pool.",

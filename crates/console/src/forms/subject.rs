@@ -25,6 +25,7 @@ pub(super) enum Subject {
     Token,
     Seat,
     Pool,
+    Gate,
     SeatRules,
     SeatBinding,
     Member,
@@ -69,6 +70,7 @@ impl Subject {
                 let slaves = slaves::lines(&pool);
                 (json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description}), "")
             }
+            Subject::Gate => (json!(body::<Pool>(&read(item("pools")?).await?)?.gate), ""),
             Subject::SeatRules => (json!(body::<SeatType>(&read(item("seats")?).await?)?.rules), ""),
             Subject::SeatBinding => (json!(body::<SeatType>(&read(item("seats")?).await?)?.binding), ""),
             Subject::Member => {

@@ -53,6 +53,7 @@ fn place(visit: &Visit, item: &AttentionItem) -> Cell {
         (Topic::Source, Some(name)) => visit.named("source", name),
         (Topic::Source, None) => screen("Sources", "sources"),
         (Topic::License, None) => screen("Licenses", "licenses"),
+        (Topic::Agent, host) => Cell::text(host.unwrap_or_default()),
         (Topic::Token, _) => screen("Tokens", "people"),
         (Topic::Stack, _) => screen("Usage", "usage"),
         (Topic::Pool, None) => Cell::text("Pools").link(visit.page("pools").with("sort", "pools.-Used today")),

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::api::{self as api, Pool, QuotaState, Slave, SlaveState, Stack};
+use quartermaster_types::api::{self as api, GateState, Pool, QuotaState, Slave, SlaveState, Stack};
 
 use super::{top, usage};
 use crate::api::Result;
@@ -41,7 +41,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         let name = &pool.name;
         let slaves = Cell::number(pool.slave_count).link(visit.page("pool").with("name", name));
         let (days, owner) = (window(visit, &stacks, pool), Cell::text(pool.owner.as_deref().unwrap_or_default()));
-        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(pool), days, slaves, owner]
+        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(visit, pool), days, slaves, owner]
     });
     Ok(Page::new("pools", "Pools and slaves")
         .links(visit.actions(&["create-pool"], ""))
@@ -60,7 +60,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     });
     let tiles = [
         ("State", state(&pool).note(format!("Stack {}{owner}", pool.stack))),
-        ("Used today", used(&pool)),
+        ("Used today", used(visit, &pool)),
         ("Days over", window(visit, &stacks(visit).await?, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
@@ -74,6 +74,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .lead(&pool.description)
         .notice(literals)
         .links(visit.history(name))
+        .links(visit.actions(gate_actions(&pool), name))
         .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(usage::of_pool(visit, name).await.links(more))
@@ -138,12 +139,28 @@ pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
     Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", MAX_STACKS)).await?.items)
 }
 
-/// Shows a pool's usage against its quota.
-pub(super) fn used(pool: &Pool) -> Cell {
-    Cell::volume(pool.used_bytes, pool.effective_quota_bytes)
+/// Shows a pool's usage against its quota, and what that means for its gate.
+pub(super) fn used(visit: &Visit, pool: &Pool) -> Cell {
+    let used = Cell::volume(pool.used_bytes, pool.effective_quota_bytes);
+    match pool.gate.and_then(|gate| gate.summary(|time| visit.clock.minute(time))) {
+        Some(summary) => used.note(format!("Gate: {summary}")),
+        None => used,
+    }
+}
+
+/// Returns the actions for a pool's gate. Only a pool with a budget has any.
+fn gate_actions(pool: &Pool) -> &'static [&'static str] {
+    match pool.gate.filter(|gate| gate.budget_bytes.is_some()) {
+        Some(gate) if gate.open_until.is_some() => &["edit-gate", "open-gate", "cancel-opening"],
+        Some(_) => &["edit-gate", "open-gate"],
+        None => &[],
+    }
 }
 
 fn state(pool: &Pool) -> Cell {
+    if pool.gate.is_some_and(|gate| gate.state == Some(GateState::Closed)) {
+        return Cell::badge(Tone::Bad, if pool.in_violation { "in violation, closed" } else { "closed" });
+    }
     match (pool.active, pool.in_violation, pool.state) {
         (false, _, Some(QuotaState::Over)) => Cell::badge(Tone::Warning, "inactive, over quota"),
         (false, ..) => Cell::badge(Tone::Info, "inactive"),

@@ -39,7 +39,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     ]);
     let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
     let fullest = fullest.items.iter().filter(|pool| pool.active);
-    let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(pool)]);
+    let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(visit, pool)]);
     let held = Table::new(&seats::TYPE_HEADS[..3], seats.iter().map(|seats| seats::type_row(visit, seats)));
     Ok(Page::new("", "Today")
         .lead(&format!("License day {}", cluster.day))

@@ -19,6 +19,7 @@ use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
 use super::command::IntentId;
 use super::fair_use;
+use super::gate;
 use super::job::limits::SeatLimits;
 use super::job::state::Jobs;
 use super::job::{self, Job};
@@ -136,6 +137,8 @@ enum Chunk {
     BoundTypes(Vec<(Name, BoundType)>),
     /// Seat types that were unbound recently (since rules version 8).
     UnboundTypes(Vec<Name>),
+    /// Gates and their agents (since rules version 9).
+    Gates(Vec<gate::Entry>),
 }
 
 /// Seat data without the large collections.
@@ -221,7 +224,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(state.accounting.parts().map(Chunk::Accounting));
     let sources = source_chunks(state);
     let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
-    let chunks = chunks.chain(limit_chunks(state)).chain(end);
+    let gates = chunked(state.gates.entries(), |part| Chunk::Gates(part.collect()));
+    let chunks = chunks.chain(limit_chunks(state)).chain(gates).chain(end);
     let format = if state.rules.has_upgraded_checkpoints() { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
@@ -400,6 +404,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::PoolOwners(owners) => state.pools.owners.extend(owners),
+        Chunk::Gates(entries) => Arc::make_mut(&mut state.gates).load(entries),
         Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
         Chunk::Covers(entries) => Arc::make_mut(&mut state.seats).covers.load(entries),
         Chunk::Accounting(part) => state.accounting.load(part),
@@ -498,6 +503,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::LateQuotas(..)
         | Chunk::DeletedPools(_)
         | Chunk::PoolOwners(_)
+        | Chunk::Gates(_)
         | Chunk::Proofs(_)
         | Chunk::Covers(_)
         | Chunk::Accounting(_)

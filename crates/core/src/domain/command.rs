@@ -11,6 +11,7 @@ use super::cluster::restore::RestoreCluster;
 use super::cluster::settings::ChangeSettings;
 use super::cluster::time::SetTime;
 pub use super::command_kind::{Class, CommandKind};
+use super::gate::GateCommand;
 use super::job::JobCommand;
 use super::license::in_force::{ReplaceLicense, StartGrant};
 use super::license::issuer_key::TrustedKey;
@@ -183,6 +184,8 @@ pub enum Command {
         edit: EditPool,
         owner: Option<Name>,
     },
+    /// A command about gates or their agents. Requires rules version 9 or later.
+    Gate(Box<GateCommand>),
 }
 
 impl Command {
@@ -226,6 +229,7 @@ impl Command {
             Command::Conditional(conditional) => conditional.command.kind(),
             Command::MoveSlaves(_) => CommandKind::MoveSlaves,
             Command::Source(command) => command.kind(),
+            Command::Gate(command) => command.kind(),
         }
     }
 }

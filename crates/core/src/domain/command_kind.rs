@@ -158,6 +158,14 @@ pub enum CommandKind {
     BindSeats,
     /// [`SeatCommand::Unbind`]
     UnbindSeats,
+    /// An operator opened a pool's gate, or cancelled the opening.
+    OpenGate,
+    /// The state of a pool's gate changed. This kind has no corresponding command.
+    ChangeGate,
+    /// An agent reported on itself.
+    CheckInAgent,
+    /// The agents on a host were removed.
+    ForgetAgents,
 }
 
 /// The hash chain that a record belongs to.
@@ -172,21 +180,22 @@ pub enum Class {
 
 impl CommandKind {
     /// The kinds whose records are [`Class::Bulk`].
-    pub const BULK: [CommandKind; 6] = [
+    pub const BULK: [CommandKind; 7] = [
         CommandKind::PassTime,
         CommandKind::ReportUsage,
         CommandKind::Mark,
         CommandKind::KeepSeat,
         CommandKind::ReadSource,
         CommandKind::RecordTokenUse,
+        CommandKind::CheckInAgent,
     ];
 
     /// Returns the chain that records of this kind belong to, unless they are demoted. [`CommandKind::BULK`] lists the
     /// kinds that belong to [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
-        use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
-        if matches!(self, PassTime | ReportUsage | Mark | KeepSeat | ReadSource | RecordTokenUse) {
+        use CommandKind::{CheckInAgent, KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
+        if matches!(self, PassTime | ReportUsage | Mark | KeepSeat | ReadSource | RecordTokenUse | CheckInAgent) {
             Class::Bulk
         } else {
             Class::Audit
@@ -216,6 +225,10 @@ impl CommandKind {
             CommandKind::DescribeSource => "describe_source",
             CommandKind::ReadSource => "read_source",
             CommandKind::ForgetSource => "forget_source",
+            CommandKind::OpenGate => "open_gate",
+            CommandKind::ChangeGate => "change_gate",
+            CommandKind::CheckInAgent => "check_in_agent",
+            CommandKind::ForgetAgents => "forget_agents",
             CommandKind::CountRefusals => "count_refusals",
             CommandKind::ReportUsage => "report_usage",
             CommandKind::EditSlave => "edit_slave",

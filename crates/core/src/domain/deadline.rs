@@ -13,7 +13,7 @@ use super::seat::{binding, outage};
 use super::state::State;
 use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
-use super::{job, license, seat};
+use super::{gate, job, license, seat};
 
 /// Maximum number of deadlines that one batch handles, so that applying it takes less than 20 ms.
 pub const MAX_DEADLINES_PER_BATCH: usize = 1_000;
@@ -30,7 +30,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
-        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) => 1,
+        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) | Event::Gate(_) => 1,
         _other => 0,
     };
     events.iter().map(cost_of).sum()
@@ -38,7 +38,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
 
 /// Returns the events of the next deadlines up to `stamp`, at most `budget` of them. The order is roughly
 /// chronological: licenses that ended within the current day, the end of the day, other licenses, readings, jobs,
-/// seats, credentials.
+/// seats, gates, credentials.
 pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     if state.cluster_id.is_empty() {
         return None;
@@ -79,6 +79,9 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     // Seats come before credentials, because a seat's token ends with the seat.
     if let Some(event) = seat::due(state, stamp.at, budget) {
         return Some((CommandKind::ExpireSeats, vec![Event::Seat(event)]));
+    }
+    if let Some(record) = gate::due(state, stamp.at, budget) {
+        return Some(record);
     }
     let events = ended(state, stamp.at, budget);
     let is_tick = stamp.at > state.now && outage::next_deadline(state).is_some_and(|due| due <= stamp.at);
@@ -128,7 +131,7 @@ pub fn next_deadline(state: &State) -> Moment {
     let job = state.jobs.deadlines.get_min().map(|due| due.0);
     let outage = outage::next_deadline(state);
     let reading = state.seats.bindings.next_deadline();
-    [license, token, lock, ticket, seat, queue, job, outage, reading]
+    [license, token, lock, ticket, seat, queue, job, outage, reading, gate::next_deadline(state)]
         .into_iter()
         .flatten()
         .fold(state.calendar.ends, Moment::min)

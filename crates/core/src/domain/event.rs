@@ -11,6 +11,7 @@ use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::RestoreCluster;
 use super::cluster::settings::Settings;
 use super::fair_use::repeats::RefusalCount;
+use super::gate::GateEvent;
 use super::job::JobEvent;
 use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
@@ -219,6 +220,8 @@ pub enum Event {
     PoolOwnerSet { pool: Name, owner: Option<Name> },
     /// An event about OpenID Connect.
     Oidc(Box<OidcEvent>),
+    /// An event about gates or their agents.
+    Gate(Box<GateEvent>),
 }
 
 /// A usage report and its result.

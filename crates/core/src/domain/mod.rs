@@ -19,6 +19,7 @@ pub mod deadline;
 pub mod deduplication;
 pub mod event;
 pub mod fair_use;
+pub mod gate;
 pub mod job;
 pub mod ledger;
 pub mod license;
@@ -112,6 +113,7 @@ fn decide_command<'a>(
         Command::ChangeSchedule { settings, schedule } => cluster::backup::change(state, settings, *schedule),
         Command::Backup(command) => cluster::backup::decide(state, command),
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
+        Command::Gate(command) => gate::decide(state, actor, command),
         Command::Source(command) => source::decide(state, actor, command),
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
@@ -180,6 +182,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupPut { name, roles } => account::user_group::put_roles(state, name, roles),
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
+        Event::Gate(event) => gate::evolve(state, event),
         Event::Source(event) => source::evolve(state, event),
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
         Event::Job(event) => job::evolve(state, event),
@@ -193,6 +196,7 @@ pub fn evolve(state: &mut State, event: &Event) {
 }
 
 fn day_closed(state: &mut State, closed: &event::DayClosed) {
+    gate::day_closed(state);
     seat::history::keep_counts(state);
     accounting::seats::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);

@@ -477,6 +477,7 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     state.pools.names.remove(&pool.uid);
     state.pools.violating.remove(&pool.uid);
     state.pools.owners.remove(name);
+    super::gate::pool_deleted(state, name, pool.uid);
     update_indexes(state, name, &pool.stack, &pool.members, &Members::default());
     if !state.licensing.licenses.values().any(|license| license.meters().any(|meter| meter.stack == pool.stack)) {
         super::license::stack::refresh(state, &pool.stack);

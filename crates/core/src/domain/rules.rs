@@ -154,5 +154,9 @@ predicates! {
     RULES_9 {
         /// Peers must send a summary of their log and journal.
         requires_history_summaries,
+        /// Pools have settings for their gates, and agents check in.
+        has_gates,
+        /// Slaves can be transient, in which case they are never silent and expire when they are idle.
+        has_transient_slaves,
     }
 }

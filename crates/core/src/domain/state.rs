@@ -12,6 +12,7 @@ use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
 use super::cluster::settings::Settings;
 use super::fair_use::FairUse;
+use super::gate::Gates;
 use super::job::state::Jobs;
 use super::license::state::Licensing;
 use super::name::{Hash, Map, Name};
@@ -115,6 +116,9 @@ pub struct State {
     /// Each account's consumption of its limits.
     #[serde(skip)]
     pub fair_use: FairUse,
+    /// The gates of pools, and the agents that operate them.
+    #[serde(skip)]
+    pub gates: Arc<Gates>,
 }
 
 impl State {

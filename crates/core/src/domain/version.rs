@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::oidc::OidcCommand;
 use super::account::user::UserCommand;
-use super::command::Command;
+use super::command::{Command, CommandKind};
 use super::name::{Name, blake3, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
@@ -64,6 +64,7 @@ impl<'a> Object<'a> {
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
         Some(match command {
             Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => Object::Pool(&edit.pool),
+            Command::Gate(command) if command.kind() == CommandKind::EditPool => Object::Pool(command.object()),
             Command::DeletePool { pool } => Object::Pool(pool),
             Command::EditSlave(edit) => Object::Slave(&edit.slave),
             Command::ForgetSlave { slave } => Object::Slave(slave),
@@ -102,7 +103,9 @@ impl<'a> Object<'a> {
             Object::Pool(name) => {
                 let pool = state.pools.by_name.get(name)?;
                 let fields = (pool.uid, pool.quota, &pool.members, &pool.description);
-                state.pools.owners.get(name).map_or_else(|| hash(&fields), |owner| hash(&(fields, owner)))
+                let version =
+                    state.pools.owners.get(name).map_or_else(|| hash(&fields), |owner| hash(&(fields, owner)));
+                state.gates.policies.get(name).map_or(version, |policy| hash(&(version, policy)))
             }
             Object::Slave(id) => return state.slaves.get(&known_as(state, id))?.version(state),
             Object::User(name) => {

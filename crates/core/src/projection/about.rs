@@ -60,6 +60,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
             | SeatEvent::CountExpired { seat_type: name },
         ) => name,
         Event::Oidc(event) => event.object(),
+        Event::Gate(event) => event.object()?,
         Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,
         Event::LicenseInstalled { license } => &license.label,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use super::pools;
 use super::select::smallest;
+use super::slave_usage::COMBINED;
 use super::usage::{Dimension, OTHER, UsageHistory, totals_on};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
@@ -145,7 +146,9 @@ impl<'a> Breakdown<'a> {
                 Box::new(all.filter(|row| row.used_bytes.0 > 0))
             }
             By::Slave => match self.usage.slaves.on(day) {
-                Some(slaves) => Box::new(slaves.iter().map(move |(id, bytes)| bare(id, *bytes))),
+                Some(slaves) => Box::new(
+                    slaves.iter().map(move |(id, bytes)| bare(if id == COMBINED { OTHER } else { id }, *bytes)),
+                ),
                 None => Box::new((totals.bytes > 0).then(|| bare(OTHER, totals.bytes)).into_iter()),
             },
             By::Dimension(dimension) => {
@@ -174,7 +177,9 @@ impl<'a> Breakdown<'a> {
 
     /// Returns true if a row [`OTHER`] may stand for names that are not kept.
     pub(super) fn has_other(self) -> bool {
-        self.split_pools().is_some() || matches!(self.by, By::Dimension(_))
+        self.split_pools().is_some()
+            || matches!(self.by, By::Dimension(_))
+            || (matches!(self.by, By::Slave) && self.usage.slaves.has_combined())
     }
 
     /// Returns the names whose usage differs most between two retained days, with their bytes on each day. A name is

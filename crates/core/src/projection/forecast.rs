@@ -7,6 +7,7 @@ use super::expiry::Coverage;
 use super::hours::{HOUR_MS, Hours};
 use super::select::smallest;
 use super::usage::UsageHistory;
+use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{LicenseId, LicenseStatus, warning};
 use crate::domain::name::Name;
@@ -106,6 +107,7 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
         let (stack, whole) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
         let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
+            _ if state_of(state, pool) == GateState::Closed => 0,
             Some((bytes, since)) => pace(bytes, since, state),
             None => scaled(whole.bytes_per_hour, used_bytes, whole.used_bytes).unwrap_or_default(),
         };

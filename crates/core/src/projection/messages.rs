@@ -8,10 +8,12 @@ use quartermaster_types::quantity::{counted, human};
 use super::excess::{Excess, exceeded};
 use super::expiry::{Coverage, Loss};
 use super::slave_search;
+use crate::domain::gate::enforcement::{self, GateState};
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseId, warning};
 use crate::domain::name::{Name, SlaveId, from_hex, hex, sha256};
 use crate::domain::pool::{self, Pool, PoolHistory};
+use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
 
@@ -22,7 +24,7 @@ pub const EXPIRY_DAYS: u64 = 30;
 /// A day in milliseconds.
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// The category of a message: the six that vendor clients know, and three of our own.
+/// The category of a message: the six that vendor clients know, and four of our own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Category {
     /// A warning for a day that was closed.
@@ -43,11 +45,13 @@ pub enum Category {
     LicenseExpired,
     /// Usage exceeds a license limit.
     LimitExceeded,
+    /// An agent has closed a pool's gate.
+    PoolGateClosed,
 }
 
 impl Category {
     /// All categories.
-    pub const ALL: [Category; 9] = [
+    pub const ALL: [Category; 10] = [
         Category::LicenseWindow,
         Category::PoolOverQuota,
         Category::StackOverQuota,
@@ -57,6 +61,7 @@ impl Category {
         Category::LicenseExpiring,
         Category::LicenseExpired,
         Category::LimitExceeded,
+        Category::PoolGateClosed,
     ];
 
     /// Returns the name used in responses.
@@ -72,6 +77,7 @@ impl Category {
             Category::LicenseExpiring => "license_expiring",
             Category::LicenseExpired => "license_expired",
             Category::LimitExceeded => "limit_exceeded",
+            Category::PoolGateClosed => "pool_gate_closed",
         }
     }
 
@@ -84,24 +90,26 @@ impl Category {
             | Category::OrphanSlave
             | Category::PoolWarningCount
             | Category::LimitExceeded
+            | Category::PoolGateClosed
             | Category::LicenseExpiring => "WARN",
             Category::PoolViolatedSlaveCount | Category::LicenseExpired => "ERROR",
         }
     }
 
-    /// Returns the category's rank, most urgent first: errors, then today's overuse, which is only INFO but can still
-    /// be corrected, then warnings.
+    /// Returns the category's rank, most urgent first: errors, closed gates, then today's overuse, which is only INFO
+    /// but can still be corrected, then warnings.
     const fn rank(self) -> usize {
         match self {
             Category::LicenseExpired => 0,
             Category::PoolViolatedSlaveCount => 1,
-            Category::StackOverQuota => 2,
-            Category::PoolOverQuota => 3,
-            Category::LimitExceeded => 4,
-            Category::LicenseExpiring => 5,
-            Category::PoolWarningCount => 6,
-            Category::OrphanSlave => 7,
-            Category::LicenseWindow => 8,
+            Category::PoolGateClosed => 2,
+            Category::StackOverQuota => 3,
+            Category::PoolOverQuota => 4,
+            Category::LimitExceeded => 5,
+            Category::LicenseExpiring => 6,
+            Category::PoolWarningCount => 7,
+            Category::OrphanSlave => 8,
+            Category::LicenseWindow => 9,
         }
     }
 }
@@ -188,6 +196,7 @@ enum Cause<'a> {
     Expired(&'a License, Vec<Loss<'a>>),
     Exceeded(Excess<'a>),
     Orphan(&'a SlaveId),
+    GateClosed(&'a Pool),
 }
 
 fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Item = Cause<'a>> {
@@ -211,6 +220,7 @@ impl<'a> Cause<'a> {
             Cause::Expired(..) => Category::LicenseExpired,
             Cause::Exceeded(_) => Category::LimitExceeded,
             Cause::Orphan(_) => Category::OrphanSlave,
+            Cause::GateClosed(_) => Category::PoolGateClosed,
         }
     }
 
@@ -218,9 +228,10 @@ impl<'a> Cause<'a> {
     fn names(&self) -> [&'a str; 3] {
         match *self {
             Cause::Warned(history, _) => [&history.name, "", &history.stack],
-            Cause::PoolOver { pool, .. } | Cause::Warnings { pool, .. } | Cause::Violating { pool, .. } => {
-                [&pool.name, "", &pool.stack]
-            }
+            Cause::PoolOver { pool, .. }
+            | Cause::Warnings { pool, .. }
+            | Cause::Violating { pool, .. }
+            | Cause::GateClosed(pool) => [&pool.name, "", &pool.stack],
             Cause::StackOver(stack) => ["", "", &stack.id],
             Cause::Expiring(license, _) | Cause::Expired(license, _) => {
                 ["", "", license.meters().next().map_or("", |meter| &meter.stack)]
@@ -280,6 +291,10 @@ impl<'a> Cause<'a> {
             Cause::Exceeded(Excess { of, used, limit }) => {
                 (start, format!("{of}: {} in use, but licenses allow {}", of.amount(used), of.amount(limit)))
             }
+            Cause::GateClosed(pool) => (
+                state.gates.today.changed_at(pool.uid).unwrap_or(start),
+                format!("the gate of pool {} is closed until {}", pool.name, state.calendar.ends),
+            ),
             Cause::Orphan(id) => {
                 let (since, label) =
                     state.slaves.get(id).map_or((start, id), |slave| (slave.first_report, &slave.label));
@@ -315,7 +330,7 @@ impl<'a> Cause<'a> {
             Cause::Expired(license, losses) => {
                 ending(license, &format!("expired {} ago", distance(license)), losses, true)
             }
-            Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) => return None,
+            Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) | Cause::GateClosed(_) => return None,
         })
     }
 }
@@ -352,7 +367,8 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
         let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
         let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, most: warnings.most });
         let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
-        [over, warned, violated].into_iter().flatten()
+        let closed = (enforcement::state_of(state, pool) == GateState::Closed).then_some(Cause::GateClosed(pool));
+        [over, warned, violated, closed].into_iter().flatten()
     });
     let over = state.licensing.stacks.values().filter(move |stack| stack.used.on(today) > stack.quota_bytes);
     pools.chain(over.map(Cause::StackOver))
@@ -378,5 +394,5 @@ fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
 /// Slaves that were in no pool when they last reported, and still are in none.
 fn orphans(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let mut is_orphan = slave_search::orphans(state);
-    state.placements.orphans.iter().filter(move |id| is_orphan(id)).map(Cause::Orphan)
+    state.placements.orphans.iter().filter(move |id| is_orphan(id) && !transient::is_idle(state, id)).map(Cause::Orphan)
 }

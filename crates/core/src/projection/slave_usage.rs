@@ -1,10 +1,14 @@
 //! Per-slave usage for closed days. A slave stores only its most recent day's usage, so that value is copied here when
 //! the day closes. The state machine never reads the copy.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
+use super::select::smallest;
 use crate::domain::name::{Map, SlaveId};
 use crate::domain::rules::Rules;
+use crate::domain::slave::transient::is_transient;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
@@ -13,8 +17,11 @@ use crate::domain::usage::day::first_kept;
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
 /// Maximum number of known slaves, including retired ones, that are searched for active ones.
 const MAX_SEARCHED_SLAVES: usize = 100_000;
+/// The key of the combined slaves. It is not a valid name, so no slave has it.
+pub(super) const COMBINED: &str = "/";
 
-/// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out.
+/// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out, unless they fit once the
+/// smallest transient slaves are combined.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 
@@ -28,6 +35,8 @@ impl SlaveDays {
             let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
             if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {
                 self.0.insert(day, used);
+            } else if !used.is_empty() && state.rules.has_transient_slaves() {
+                self.0.extend(largest(state, day).map(|used| (day, used)));
             }
         }
         while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|_| self.0.len() > most) {
@@ -57,7 +66,8 @@ impl SlaveDays {
     /// Adds a late report to its day.
     pub(super) fn add_late(&mut self, day: Day, slave: &str, bytes: u64) {
         if let Some(slaves) = self.0.get_mut(&day).filter(|_| bytes > 0) {
-            let sum = slaves.entry(slave.into()).or_default();
+            let is_combined = slaves.contains_key(COMBINED) && !slaves.contains_key(slave);
+            let sum = slaves.entry(if is_combined { COMBINED } else { slave }.into()).or_default();
             *sum = sum.saturating_add(bytes);
             if slaves.len() > MAX_SLAVES_PER_DAY {
                 self.0.remove(&day);
@@ -71,9 +81,27 @@ impl SlaveDays {
         self.0.get(&day)
     }
 
+    /// Returns true if some slaves were combined on any day.
+    pub(super) fn has_combined(&self) -> bool {
+        self.0.values().any(|slaves| slaves.contains_key(COMBINED))
+    }
+
     /// Returns true if no day is kept.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// Returns a day's usage with the smallest transient slaves combined, or `None` if there are too many other slaves.
+fn largest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
+    let active = || state.slaves.values().filter(|slave| slave.used.on(day) > 0);
+    let ranked = active().map(|slave| (is_transient(state, slave), Reverse(slave.used.on(day)), &slave.id));
+    let mut kept = smallest(ranked, MAX_SLAVES_PER_DAY);
+    kept.pop().filter(|(is_transient, ..)| *is_transient)?;
+
+    let mut used: Map<SlaveId, u64> = kept.into_iter().map(|(_, bytes, id)| (id.clone(), bytes.0)).collect();
+    let total: u64 = active().map(|slave| slave.used.on(day)).sum();
+    used.insert(COMBINED.into(), total - used.values().sum::<u64>());
+    Some(used)
 }

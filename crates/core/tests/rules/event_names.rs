@@ -3,12 +3,13 @@
 use quartermaster_core::domain::account::oidc::OidcEvent;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::gate::GateEvent;
 use quartermaster_core::domain::job::JobEvent;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 78;
+pub(crate) const EVENTS: usize = 85;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -71,6 +72,19 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::RefusalsCounted(_) => "RefusalsCounted",
         Event::Oidc(event) => oidc_name(event),
         Event::Source(event) => source_name(event),
+        Event::Gate(event) => gate_name(event),
+    }
+}
+
+const fn gate_name(event: &GateEvent) -> &'static str {
+    match event {
+        GateEvent::Configured { .. } => "GateConfigured",
+        GateEvent::Opened { .. } => "GateOpened",
+        GateEvent::Changed { .. } => "GateChanged",
+        GateEvent::AgentSeen { .. } => "AgentSeen",
+        GateEvent::Enforced { .. } => "GatesEnforced",
+        GateEvent::AgentForgotten { .. } => "AgentForgotten",
+        GateEvent::Swept { .. } => "SlavesSwept",
     }
 }
 

@@ -177,6 +177,7 @@ fn events() -> Vec<Event> {
     .chain(source_events().map(Event::Source))
     .chain(crate::fair_use::sample_events())
     .chain(crate::oidc::sample_events())
+    .chain(crate::gates::sample_events())
     .collect()
 }
 
@@ -338,7 +339,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 7] {
+fn batches() -> [(&'static str, Vec<u8>); 8] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -368,6 +369,7 @@ fn batches() -> [(&'static str, Vec<u8>); 7] {
         batch(crate::oidc::sample_commands()),
         batch(vec![Command::Source(assess)]),
         batch(binding_commands()),
+        batch(crate::gates::sample_commands()),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

@@ -10,6 +10,7 @@ mod codec;
 mod domain;
 mod event_names;
 mod fair_use;
+mod gates;
 mod golden;
 mod issues;
 mod oidc;

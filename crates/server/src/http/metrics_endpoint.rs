@@ -14,6 +14,7 @@ use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
 use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::slave::transient::{is_idle, is_transient};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_core::projection::excess::exceeded;
@@ -30,7 +31,7 @@ use quartermaster_types::api::MemberRole;
 use super::ServerState;
 use super::health::Probe;
 use super::seat_releases::SeatReleases;
-use super::source_metrics;
+use super::{gate_metrics, source_metrics};
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -89,6 +90,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             let state = view.state;
             licenses(&mut text, &state);
             source_metrics::write(&mut text, &state);
+            gate_metrics::write(&mut text, &state);
             runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
@@ -275,10 +277,11 @@ fn volumes(text: &mut Exposition, state: &State) {
 /// a thread that handles requests.
 fn slaves(text: &mut Exposition, state: &State) {
     let known = state.slaves.len() as u64;
-    let orphans = state.placements.orphans.len() as u64;
+    let orphans = state.placements.orphans.iter().filter(|slave| !is_idle(state, slave)).count() as u64;
     let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
     let heard = state.now.minus_ms(state.settings.silent_after_ms);
-    let silent = state.slaves.values().filter(|slave| slave.last_report < heard).count() as u64;
+    let silent =
+        state.slaves.values().filter(|slave| slave.last_report < heard && !is_transient(state, slave)).count() as u64;
     let series = [("active", known - silent), ("silent", silent), ("orphan", orphans), ("violating", violating)];
     text.gauge(metrics::SLAVES, series.map(|(state, count)| (vec![state], value(count))));
 }

@@ -7,6 +7,7 @@
 mod client_address;
 mod connection;
 mod filters;
+mod gate_metrics;
 pub mod health;
 pub mod limits;
 pub mod listener;

@@ -56,5 +56,7 @@ string_enum! {
         Source = "source",
         /// API tokens.
         Token = "token",
+        /// Agents with counters or a gate.
+        Agent = "agent",
     }
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Backup, Date, GroupLink, KeyAlgorithm, OidcIdentity, SeatRules, Settings, SourceLicense, SourceMeter,
-    SourceVerdict, Timestamp, TokenKind, TrustRule,
+    Backup, Date, GateState, GroupLink, KeyAlgorithm, OidcIdentity, Percent, SeatRules, Settings, SourceLicense,
+    SourceMeter, SourceVerdict, Timestamp, TokenKind, TrustRule,
 };
 
 macro_rules! events {
@@ -119,6 +119,21 @@ events! {
     SourceAssessed { source: String, verdict: SourceVerdict }
     /// A source was removed from the list of monitored sources.
     SourceForgotten { source: String }
+
+    /// The thresholds or the mode of a pool's gate were changed.
+    GateConfigured { pool: String, near_at: Percent, close_at: Percent, warn_only: bool }
+    /// An operator opened a pool's gate until a given time, or cancelled the opening.
+    GateOpened { pool: String, until: Option<Timestamp> }
+    /// The strictest state that agents enforce for a pool changed. Every gate reopens at `until` without another event.
+    GateChanged { pool: String, state: GateState, until: Timestamp }
+    /// An agent checked in.
+    AgentSeen { host: String, counter_problem: Option<String>, gate_problem: Option<String> }
+    /// The states that an agent enforces changed. Pools that are open are not listed.
+    GatesEnforced { host: String, pools: BTreeMap<String, GateState> }
+    /// An agent left, expired or was removed.
+    AgentForgotten { host: String }
+    /// Some slaves were checked for expiry, and these idle transient ones were removed.
+    SlavesExpired { slaves: Vec<String> }
 
     /// A user was created or changed.
     UserPut { user: String, account: EventAccount }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Timestamp};
+use super::{Date, PoolGate, Timestamp};
 
 /// Maximum number of slaves in one request for headroom.
 pub const MAX_HEADROOM_SLAVES: usize = 2_000;
@@ -39,6 +39,9 @@ pub struct Headroom {
     pub patterns: BTreeMap<String, String>,
     /// The requested slaves that the user may not report for. They are omitted from `slaves`.
     pub denied: Vec<String>,
+    /// True if the cluster accepts check-ins from agents, which requires its upgrade to 0.5.
+    #[serde(default)]
+    pub tracks_agents: bool,
 }
 
 /// The usage and quota of a pool on the current license day.
@@ -52,6 +55,9 @@ pub struct PoolHeadroom {
     pub quota_bytes: u64,
     /// The state that follows from these two numbers. The usage of other pools and of the stack does not affect it.
     pub state: QuotaState,
+    /// The settings and state of the pool's gate. Not reported before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<PoolGate>,
 }
 
 string_enum! {

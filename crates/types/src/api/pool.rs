@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, QuotaState, Timestamp};
+use super::{Date, PoolGate, QuotaState, Timestamp};
 
 /// A pool, which assigns part of a stack's volume to a set of slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +27,9 @@ pub struct Pool {
     /// How today's usage compares with the effective quota: `ok`, `near` or `over`. Not reported before version 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<QuotaState>,
+    /// The settings and state of the pool's gate. Absent until the cluster has been upgraded to 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<PoolGate>,
     /// The GUIDs of the pool's slaves, and patterns such as `web-*`. `*` matches every slave that no other pool of the
     /// stack matches.
     pub slaves: Vec<String>,

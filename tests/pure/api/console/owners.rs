@@ -36,3 +36,25 @@ async fn an_owner_sees_their_pool_and_every_link_works() {
     let pool = desk.read("pools/shop").await;
     assert_eq!((pool.get("owner"), &pool["slaves"]), (None, &json!(["shop-*"])));
 }
+
+#[tokio::test]
+async fn a_closed_gate_is_shown_and_can_be_opened() {
+    let desk = Desk::new().await;
+    desk.api("POST", "pools", json!({"name": "shop", "stack": "enterprise", "quota": 9, "slaves": ["shop@*"]})).await;
+    let gate = json!({"pool": "shop", "slave": "shop@a", "state": "closed", "until": "2026-11-23T00:00:00Z"});
+    desk.api("POST", "agents", json!({"host": "a", "id": "A", "gates": [gate]})).await;
+    for target in ["/ui/", "/ui/pools", "/ui/pool?name=shop"] {
+        desk.get(target).await.is(200, "Gate: closed until 2026-11-23 00:00");
+    }
+
+    for (action, typed) in [("open-gate", ("until", "2026-11-22 18:00")), ("edit-gate", ("warn_only", "true"))] {
+        let form = desk.get(&format!("/ui/do/{action}?name=shop")).await;
+        form.is(200, "version 0.4 ignore");
+        desk.send(&form, &[typed]).await.is(303, "");
+    }
+    desk.api("POST", "agents", json!({"host": "a", "id": "A"})).await;
+    desk.get("/ui/pool?name=shop").await.is(200, "Gate: open until 2026-11-22 18:00");
+
+    desk.send(&desk.get("/ui/do/cancel-opening?name=shop").await, &[]).await.is(303, "");
+    desk.get("/ui/pool?name=shop").await.is(200, "Gate: warn only");
+}

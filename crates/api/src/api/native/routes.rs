@@ -6,8 +6,9 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, headroom, history, journal, license, oidc, openapi, pool,
-    renewal, seat, seat_binding, seat_proof, session, settings, slave, source, statement, usage, user_group,
+    account, agent, attention, audit, backup, cluster, forecast, gate, headroom, history, journal, license, oidc,
+    openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, statement, usage,
+    user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -242,6 +243,21 @@ pub static ROUTES: &[Route] = &[
         .query(&["replay"])
         .request(one::<schema::MovedSlaves>())
         .response(one::<schema::Pool>()),
+    async_route("PUT", "/api/v1/pools/{name}/opening", EDIT_POOLS, |call| Box::pin(gate::open(call)))
+        .operation("openGate", "Keep a pool's gate open until a given time; agents of version 0.4 ignore this")
+        .request(one::<schema::GateOpening>())
+        .response(one::<schema::Pool>()),
+    async_route("DELETE", "/api/v1/pools/{name}/opening", EDIT_POOLS, |call| Box::pin(gate::cancel_opening(call)))
+        .operation("cancelOpening", "Cancel the opening of a pool's gate"),
+    sync_route("GET", "/api/v1/agents", VIEW, agent::list)
+        .operation("listAgents", "List the agents that have counters or a gate")
+        .response(page::<schema::Agent>())
+        .query(&["limit", "after", "all", "search"]),
+    async_route("POST", "/api/v1/agents", REPORT_USAGE, |call| Box::pin(agent::check_in(call)))
+        .operation("checkInAgent", "Report an agent's problems and the gates that it enforces")
+        .request(one::<schema::AgentCheckIn>()),
+    async_route("DELETE", "/api/v1/agents/{name}", EDIT_POOLS, |call| Box::pin(agent::forget(call)))
+        .operation("forgetAgents", "Forget the agents on the host with this name"),
     sync_route("GET", "/api/v1/slaves", VIEW, slave::list)
         .operation("listSlaves", "List slaves")
         .for_owners()

@@ -65,6 +65,8 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. }) => {
             Needs::Right(Right::ReportUsage)
         }
+        Command::Gate(command) if command.kind() == CommandKind::CheckInAgent => Needs::Right(Right::ReportUsage),
+        Command::Gate(_) => Needs::Right(Right::EditPools),
         Command::Conditional(conditional) => needs(state, &conditional.command),
         Command::User(command) => needs_of_user(state, command),
         Command::Seat(command) => needs_of_seat(state, command),

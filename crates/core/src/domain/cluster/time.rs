@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::accounting;
 use crate::domain::event::Event;
+use crate::domain::gate;
 use crate::domain::job;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
@@ -90,6 +91,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     seats_back(state, back);
     binding::time_back(state, |at| back.moment(at));
     accounting::seats::restart(state, to);
+    gate::time_back(state, back.ms);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
     state.replies.redate(to, |at| back.moment(at));

@@ -6,6 +6,7 @@ pub(super) mod pending;
 mod slot_array;
 pub mod spelling;
 pub mod table;
+pub mod transient;
 
 use std::sync::Arc;
 

@@ -39,6 +39,7 @@ use super::rules::Rules;
 use super::slave::pending::{PendingCount, PendingCounts};
 use super::slave::spelling::respelled;
 use super::slave::table::{PREFETCHED, SlaveLookup};
+use super::slave::transient::is_transient;
 use super::slave::{
     Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
     Slave,
@@ -400,9 +401,12 @@ fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = 
     slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
 }
 
-/// Returns true if the time since the slave's last report exceeds the configured limit.
+/// Returns true if the time since the slave's last report exceeds the configured limit. A transient slave is
+/// never silent.
 #[must_use]
 pub fn is_silent(state: &State, slave: &Slave) -> bool {
     // If the last report appears to be in the future, it was received before cluster time was corrected.
-    slave.last_report > state.now || slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now
+    let is_overdue =
+        slave.last_report > state.now || slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now;
+    is_overdue && !is_transient(state, slave)
 }

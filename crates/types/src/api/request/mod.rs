@@ -8,6 +8,7 @@
 
 mod account;
 mod cluster;
+mod gate;
 mod license;
 mod oidc;
 mod pool;
@@ -15,6 +16,7 @@ mod seat;
 
 pub use account::*;
 pub use cluster::*;
+pub use gate::*;
 pub use license::*;
 pub use oidc::*;
 pub use pool::*;

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::Percent;
+
 /// A daily quota: `"MAX"`, a size such as `"50MB"` (in powers of 1024), or a number of bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -44,6 +46,15 @@ pub struct NewPool {
     /// The user group that owns the pool.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The share of the quota at which the pool's gate is near, such as `"90%"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub near_at: Option<Percent>,
+    /// The share of the quota at which the pool's gate closes, such as `"98%"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub close_at: Option<Percent>,
+    /// If true, the pool's gate never closes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warn_only: Option<bool>,
 }
 
 impl NewPool {
@@ -57,6 +68,9 @@ impl NewPool {
             slaves: Vec::new(),
             description: String::new(),
             owner: None,
+            near_at: None,
+            close_at: None,
+            warn_only: None,
         }
     }
 }
@@ -82,6 +96,15 @@ pub struct PoolChanges {
     /// The user group that owns the pool, or null to remove the owner.
     #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
     pub owner: Option<Option<String>>,
+    /// The share of the quota at which the pool's gate is near, such as `"90%"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub near_at: Option<Percent>,
+    /// The share of the quota at which the pool's gate closes, such as `"98%"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub close_at: Option<Percent>,
+    /// If true, the pool's gate never closes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warn_only: Option<bool>,
 }
 
 /// A request to move slaves into a pool.

@@ -11,7 +11,7 @@ use quartermaster_core::projection::messages::{self, Category, MessageView};
 use quartermaster_replica::Zone;
 use quartermaster_types::quantity::counted;
 
-use super::{Call, Result, cluster, forecast, seat_binding, source_attention, token_attention};
+use super::{Call, Result, agent, cluster, forecast, seat_binding, source_attention, token_attention};
 use crate::api::native::as_of;
 use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::response::Response;
@@ -50,6 +50,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     if has_leader {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
+        items.extend(agent::attention(state, MAX_PER_KIND));
         items.extend(seat_binding::attention(state, MAX_PER_KIND));
     }
     items.extend(source_attention::items(state, has_leader, MAX_PER_KIND));
@@ -128,6 +129,10 @@ fn of_message(message: &MessageView) -> AttentionItem {
             "check the top consumers; raising the quota before midnight avoids the warning",
             who,
         ),
+        Category::PoolGateClosed => {
+            let step = "the pool's logs are being diverted; raise its quota, or open its gate for a while";
+            (Severity::Warn, Topic::Pool, step, with_name("pool open", &message.pool, "--until 2h"))
+        }
         Category::LimitExceeded => {
             (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
@@ -161,6 +166,7 @@ fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
         Category::PoolViolatedSlaveCount => "pools with slaves in violation",
         Category::StackOverQuota => "stacks over their quota",
         Category::PoolOverQuota => "pools over their quota",
+        Category::PoolGateClosed => "pools with a closed gate",
         Category::LimitExceeded => "exceeded limits",
         Category::LicenseExpiring => "licenses that expire soon",
         Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",

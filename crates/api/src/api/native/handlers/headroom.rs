@@ -2,9 +2,10 @@
 
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::check_name;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::projection::headroom::Headroom;
 
-use super::{Call, Result, bad_body};
+use super::{Call, Result, bad_body, gate};
 use crate::api::native::schema::{self, MAX_HEADROOM_SLAVES, PoolHeadroom, QuotaState};
 use crate::api::response::Response;
 
@@ -18,7 +19,11 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let state = &call.view().state;
     let headroom = Headroom::of(state, &call.caller().actor.user, slaves);
     let pools = headroom.pools(state).into_iter().map(|(name, DayUse { used_bytes, quota_bytes })| {
-        (name.to_string(), PoolHeadroom { used_bytes, quota_bytes, state: QuotaState::of(used_bytes, quota_bytes) })
+        let gate = Some(gate::view(state, &state.pools.by_name[name]));
+        (
+            name.to_string(),
+            PoolHeadroom { used_bytes, quota_bytes, state: QuotaState::of(used_bytes, quota_bytes), gate },
+        )
     });
     let slaves = headroom.slaves.into_iter().map(|(slave, pool)| (slave, pool.map(|pool| pool.name.to_string())));
     Ok(Response::ok(&schema::Headroom {
@@ -29,5 +34,6 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
         slaves: slaves.collect(),
         patterns: headroom.patterns.into_iter().map(|(pattern, pool)| (pattern, pool.name.to_string())).collect(),
         denied: headroom.denied,
+        tracks_agents: state.rules.has_gates(),
     }))
 }

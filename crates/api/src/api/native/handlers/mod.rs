@@ -1,12 +1,14 @@
 //! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into responses.
 
 pub(super) mod account;
+pub(super) mod agent;
 pub(super) mod attention;
 pub(super) mod audit;
 pub(super) mod backup;
 pub(super) mod cluster;
 pub(super) mod dry_run;
 pub(super) mod forecast;
+pub(super) mod gate;
 pub(super) mod headroom;
 pub(super) mod history;
 pub(super) mod journal;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
 use quartermaster_core::domain::rules::Rules;
@@ -15,7 +16,7 @@ use quartermaster_types::quantity;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, done, missing, owned, slave};
+use super::{Call, Result, bad_body, done, gate, missing, owned, slave};
 use crate::api::condition::etag;
 use crate::api::native::schema::{self, QuotaState, QuotaWord};
 use crate::api::response::Response;
@@ -95,9 +96,11 @@ pub(in crate::api::native) async fn create(call: &mut Call) -> Result {
         members: slaves(&request.slaves),
         description: request.description.into(),
     };
-    let command = match owner(call, request.owner.map(Some))?.flatten() {
-        Some(owner) => Command::CreateOwnedPool { create, owner },
-        None => Command::CreatePool(create),
+    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
+    let command = match (owner(call, request.owner.map(Some))?.flatten(), policy) {
+        (owner, Some(policy)) => gate::command(call, GateCommand::CreatePool { create, owner, policy })?,
+        (Some(owner), None) => Command::CreateOwnedPool { create, owner },
+        (None, None) => Command::CreatePool(create),
     };
     let reply = call.submit(command, &body).await?;
     one(&reply.view.state, name, None, StatusCode::CREATED)
@@ -113,9 +116,11 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
         append: request.append_slaves,
         description: request.description.map(Into::into),
     };
-    let command = match owner(call, request.owner)? {
-        Some(owner) => Command::EditOwnedPool { edit, owner },
-        None => Command::EditPool(edit),
+    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
+    let command = match (owner(call, request.owner)?, policy) {
+        (owner, Some(policy)) => gate::command(call, GateCommand::EditPool { edit, owner, policy })?,
+        (Some(owner), None) => Command::EditOwnedPool { edit, owner },
+        (None, None) => Command::EditPool(edit),
     };
     let reply = call.submit(command, &body).await?;
     one(&reply.view.state, &name, None, StatusCode::OK)
@@ -131,7 +136,7 @@ pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
     one(&reply.view.state, call.path_param(0), None, StatusCode::OK)
 }
 
-fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
+pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
     let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
     let mut converted = pool(state, &view);
     let (used, next) = slaves_used(state, view.pool, after);
@@ -166,6 +171,7 @@ fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
         state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
+        gate: state.rules.has_gates().then(|| gate::view(state, pool)),
         slaves: pool.members.written(),
         literal_slaves: pool.members.named.iter().filter(|id| pattern::is_literal(id)).map(Name::to_string).collect(),
         owner: state.pools.owners.get(&pool.name).map(Name::to_string),

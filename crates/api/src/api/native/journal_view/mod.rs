@@ -4,6 +4,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 mod event;
+mod gate;
 mod job;
 pub(super) mod oidc;
 pub(super) mod seat;

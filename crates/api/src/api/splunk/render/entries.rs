@@ -13,7 +13,7 @@ use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::slave::spelling::{canonical, known_as};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::groups::{self, GroupView};
-use quartermaster_core::projection::messages::{self, MessageView};
+use quartermaster_core::projection::messages::{self, Category, MessageView};
 use quartermaster_core::projection::slaves;
 
 use super::fields;
@@ -253,7 +253,8 @@ fn may_see(caller: &Caller, user: &Name) -> bool {
 
 /// Returns true if a message is about no license, or about one that `licenser/licenses` lists.
 fn is_metered(message: &MessageView) -> bool {
-    !message.stack.is_empty() || !message.slave.is_empty()
+    // Splunk's clients know nothing about gates.
+    message.category != Category::PoolGateClosed && (!message.stack.is_empty() || !message.slave.is_empty())
 }
 
 fn fields(args: &[Arg]) -> Fields {

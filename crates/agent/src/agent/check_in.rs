@@ -1,0 +1,95 @@
+//! Tells the cluster that the agent is alive, what is wrong with it, and which gates it enforces.
+
+use std::time::Duration;
+
+use quartermaster_client::{Client, ClientError};
+use quartermaster_core::domain::gate::agent::MAX_PROBLEM_CHARS;
+use quartermaster_core::domain::name::check_new_name;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::projection::sources::one_line;
+use quartermaster_types::api::AgentCheckIn;
+use tokio::time::{Instant, sleep};
+
+use super::{Agent, with_lock};
+use crate::config::AgentConfig;
+use crate::counter::CounterStatus;
+use crate::error::AgentError;
+
+/// Interval between check-ins while nothing changes.
+const INTERVAL: Duration = Duration::from_mins(1);
+/// Interval at which the agent looks for changes to report.
+const TICK: Duration = Duration::from_secs(1);
+/// The delay after a failed check-in.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// Returns the fields of a check-in that never change.
+pub(super) fn identity(config: &AgentConfig, id: &str) -> AgentCheckIn {
+    if config.host.contains('$') {
+        tracing::warn!(host = config.host, "variables in host are not expanded; pass the name with --host");
+    }
+    // In usage reports, the host can be any text.
+    let host = if check_new_name(NEWEST_RULES, "host", &config.host).is_ok() { &config.host } else { id };
+    AgentCheckIn { host: host.to_owned(), id: id.to_owned(), ephemeral: config.ephemeral, ..AgentCheckIn::default() }
+}
+
+impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Returns true if this agent checks in. One that only watches files is a slave, whose reports show that it is alive.
+    pub(super) const fn checks_in(&self) -> bool {
+        self.gate.is_some() || !self.counters.is_empty()
+    }
+
+    /// Runs until a blocking task panics.
+    pub(super) async fn check_in_loop(&self) -> Result<(), AgentError> {
+        let (mut sent, mut due) = (None, Instant::now());
+        let mut is_failing = false;
+        loop {
+            sleep(TICK).await;
+            let check_in = self.condition().await?;
+            if (sent.as_ref() == Some(&check_in) && Instant::now() < due) || !self.is_tracked().await? {
+                continue;
+            }
+
+            let result = self.connection.lock().await.check_in(&check_in).await;
+            let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+            (sent, due) = (result.is_ok().then_some(check_in), Instant::now() + INTERVAL);
+            if let Err(error) = result {
+                if !was_failing {
+                    tracing::warn!(%error, "cannot check in with the cluster; will retry");
+                }
+                sleep(error.retry_after().unwrap_or_default().clamp(RETRY_DELAY, INTERVAL)).await;
+            }
+        }
+    }
+
+    /// Checks in before the agent exits. An ephemeral agent asks to be forgotten.
+    pub(super) async fn last_check_in(&self) -> Result<(), AgentError> {
+        if !self.checks_in() || !self.is_tracked().await? {
+            return Ok(());
+        }
+
+        let check_in = AgentCheckIn { leaving: self.identity.ephemeral, ..self.condition().await? };
+        if let Err(error) = self.connection.lock().await.check_in(&check_in).await {
+            tracing::warn!(%error, "cannot check in with the cluster");
+        }
+        Ok(())
+    }
+
+    /// Returns the agent's current problems and gates.
+    async fn condition(&self) -> Result<AgentCheckIn, AgentError> {
+        let mut counter = self.counters.statuses().await?.iter().find_map(CounterStatus::failure);
+        let (mut gate, gates) =
+            with_lock(&self.budget, |budget| (budget.problem().cloned(), budget.enforced())).await?;
+        // Without a gate, the problem is with the cluster or the account, and so it affects counting.
+        if self.gate.is_none() {
+            counter = counter.or(gate.take());
+        }
+
+        let [counter_problem, gate_problem] =
+            [counter, gate].map(|problem| Some(one_line(&problem?).chars().take(MAX_PROBLEM_CHARS).collect()));
+        Ok(AgentCheckIn { counter_problem, gate_problem, gates, ..self.identity.clone() })
+    }
+
+    async fn is_tracked(&self) -> Result<bool, AgentError> {
+        with_lock(&self.meter, |meter| meter.is_tracked).await
+    }
+}

@@ -1,0 +1,258 @@
+//! Gates, which tell log pipelines that a pool has spent its budget (since rules version 9).
+//!
+//! A pool has a [`policy`], from which each [`agent`] derives the state of its own gate. The agents report what they
+//! enforce, and the strictest report is the pool's state ([`enforcement`]). The cluster never derives that state from
+//! usage, because it would call a pool closed that no pipeline treats as such.
+
+pub mod agent;
+pub mod enforcement;
+pub mod policy;
+
+use std::sync::Arc;
+
+use agent::{Agent, AgentKey, Agents, CheckIn};
+use enforcement::{Enforced, Enforcement, GateState, Recorded};
+use policy::{GatePolicy, PolicyChange};
+use serde::{Deserialize, Serialize};
+
+use super::account::user::Actor;
+use super::command::CommandKind;
+use super::event::Event;
+use super::name::{Map, Name, SlaveId};
+use super::pool::{self, CreatePool, EditPool, PoolUid};
+use super::pool_owner;
+use super::refusal::Refusal;
+use super::slave::transient;
+use super::state::State;
+use super::time::Moment;
+
+/// Everything about gates and their agents. Empty before rules version 9.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Gates {
+    /// The policies that differ from the default, by pool.
+    pub policies: Map<Name, GatePolicy>,
+    /// The end of each pool's latest opening, which may have passed.
+    openings: Map<Name, Moment>,
+    pub agents: Agents,
+    pub today: Enforcement,
+    /// The last slave that was checked for expiry, or empty to start with the first.
+    swept_to: SlaveId,
+}
+
+/// A command about gates. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GateCommand {
+    /// Creates a pool with a policy.
+    CreatePool { create: CreatePool, owner: Option<Name>, policy: PolicyChange },
+    /// Changes a pool and its policy. If `owner` is absent, the owner is left unchanged.
+    EditPool { edit: EditPool, owner: Option<Option<Name>>, policy: PolicyChange },
+    /// Keeps a gate open until a given time, or cancels that.
+    Open { pool: Name, until: Option<Moment> },
+    /// Records an agent's report about itself.
+    CheckIn(CheckIn),
+    /// Forgets all agents on a host.
+    ForgetAgents { host: Name },
+}
+
+/// An event about gates. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GateEvent {
+    Configured {
+        pool: Name,
+        policy: GatePolicy,
+    },
+    Opened {
+        pool: Name,
+        until: Option<Moment>,
+    },
+    /// The strictest state that any agent enforces has changed.
+    Changed {
+        pool: Name,
+        state: GateState,
+        until: Moment,
+    },
+    AgentSeen {
+        key: AgentKey,
+        agent: Agent,
+    },
+    /// The states that one agent enforces have changed.
+    Enforced {
+        key: AgentKey,
+        pools: Enforced,
+    },
+    AgentForgotten {
+        key: AgentKey,
+    },
+    /// The slaves up to `to` were checked for expiry.
+    Swept {
+        expired: Vec<SlaveId>,
+        to: SlaveId,
+    },
+}
+
+/// A part of [`Gates`] in a checkpoint. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Entry {
+    Policy(Name, GatePolicy),
+    Opening(Name, Moment),
+    Agent(AgentKey, Agent),
+    Enforced(AgentKey, Enforced),
+    Recorded(PoolUid, Recorded),
+    SweptTo(SlaveId),
+}
+
+impl GateCommand {
+    pub(super) const fn kind(&self) -> CommandKind {
+        match self {
+            GateCommand::CreatePool { .. } => CommandKind::CreatePool,
+            GateCommand::EditPool { .. } => CommandKind::EditPool,
+            GateCommand::Open { .. } => CommandKind::OpenGate,
+            GateCommand::CheckIn(_) => CommandKind::CheckInAgent,
+            GateCommand::ForgetAgents { .. } => CommandKind::ForgetAgents,
+        }
+    }
+
+    /// Returns the pool or host that the command is about.
+    pub(super) const fn object(&self) -> &Name {
+        match self {
+            GateCommand::CreatePool { create: CreatePool { pool, .. }, .. }
+            | GateCommand::EditPool { edit: EditPool { pool, .. }, .. }
+            | GateCommand::Open { pool, .. } => pool,
+            GateCommand::CheckIn(CheckIn { host, .. }) | GateCommand::ForgetAgents { host } => host,
+        }
+    }
+}
+
+impl GateEvent {
+    /// Returns the pool or host that the event is about.
+    #[must_use]
+    pub const fn object(&self) -> Option<&Name> {
+        match self {
+            GateEvent::Configured { pool, .. } | GateEvent::Opened { pool, .. } | GateEvent::Changed { pool, .. } => {
+                Some(pool)
+            }
+            GateEvent::AgentSeen { key, .. } | GateEvent::Enforced { key, .. } | GateEvent::AgentForgotten { key } => {
+                Some(&key.host)
+            }
+            GateEvent::Swept { .. } => None,
+        }
+    }
+}
+
+impl From<GateEvent> for Event {
+    fn from(event: GateEvent) -> Event {
+        Event::Gate(Box::new(event))
+    }
+}
+
+impl Gates {
+    /// Returns everything that a checkpoint stores.
+    pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
+        let policies = self.policies.iter().map(|(pool, policy)| Entry::Policy(pool.clone(), *policy));
+        let openings = self.openings.iter().map(|(pool, until)| Entry::Opening(pool.clone(), *until));
+        let agents = self.agents.by_key().iter().map(|(key, agent)| Entry::Agent(key.clone(), agent.clone()));
+        let swept_to = (!self.swept_to.is_empty()).then(|| Entry::SweptTo(self.swept_to.clone()));
+        policies.chain(openings).chain(agents).chain(self.today.entries()).chain(swept_to)
+    }
+
+    pub(super) fn load(&mut self, entries: Vec<Entry>) {
+        for entry in entries {
+            match entry {
+                Entry::Policy(pool, policy) => self.policies.extend([(pool, policy)]),
+                Entry::Opening(pool, until) => self.openings.extend([(pool, until)]),
+                Entry::Agent(key, agent) => self.agents.insert(key, agent),
+                Entry::Enforced(key, pools) => self.today.set(&key, pools),
+                Entry::Recorded(pool, recorded) => self.today.set_recorded(pool, recorded),
+                Entry::SweptTo(slave) => self.swept_to = slave,
+            }
+        }
+    }
+}
+
+pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Result<Vec<Event>, Refusal> {
+    match command {
+        GateCommand::CreatePool { create, owner, policy } => {
+            let events = pool_owner::assign(state, actor, pool::create(state, create)?, &create.pool, owner.as_ref())?;
+            policy::configure(state, events, &create.pool, *policy)
+        }
+        GateCommand::EditPool { edit, owner, policy } => {
+            let mut events = pool::edit(state, edit)?;
+            if let Some(owner) = owner {
+                events = pool_owner::assign(state, actor, events, &edit.pool, owner.as_ref())?;
+            }
+            policy::configure(state, events, &edit.pool, *policy)
+        }
+        GateCommand::Open { pool, until } => policy::open(state, pool, *until),
+        GateCommand::CheckIn(check_in) => {
+            let mut events = agent::check_in(state, &actor.user, check_in)?;
+
+            // Sweeping a few slaves with each check-in needs no index, which every usage report would have to update.
+            let (expired, to) = transient::sweep(state, &state.gates.swept_to);
+            if !expired.is_empty() || to != state.gates.swept_to {
+                events.push(GateEvent::Swept { expired, to }.into());
+            }
+            Ok(events)
+        }
+        GateCommand::ForgetAgents { host } => Ok(agent::forget(state, host)),
+    }
+}
+
+pub(super) fn evolve(state: &mut State, event: &GateEvent) {
+    let gates = Arc::make_mut(&mut state.gates);
+    match event.clone() {
+        GateEvent::Configured { pool, policy } if policy == GatePolicy::default() => _ = gates.policies.remove(&pool),
+        GateEvent::Configured { pool, policy } => _ = gates.policies.insert(pool, policy),
+        GateEvent::Opened { pool, until: Some(until) } => _ = gates.openings.insert(pool, until),
+        GateEvent::Opened { pool, until: None } => _ = gates.openings.remove(&pool),
+        GateEvent::Changed { pool, state: new, .. } => {
+            gates.today.record(state.pools.by_name[&pool].uid, new, state.now)
+        }
+        GateEvent::AgentSeen { key, agent } => gates.agents.insert(key, agent),
+        GateEvent::Enforced { key, pools } => gates.today.set(&key, pools),
+        GateEvent::AgentForgotten { key } => {
+            gates.agents.remove(&key);
+            gates.today.set(&key, Enforced::default());
+        }
+        GateEvent::Swept { expired, to } => {
+            gates.swept_to = to;
+            transient::expired(state, &expired);
+        }
+    }
+}
+
+pub(super) fn pool_deleted(state: &mut State, name: &Name, uid: PoolUid) {
+    let gates = Arc::make_mut(&mut state.gates);
+    gates.policies.remove(name);
+    gates.openings.remove(name);
+    gates.today.remove_pool(uid);
+}
+
+pub(super) fn day_closed(state: &mut State) {
+    Arc::make_mut(&mut state.gates).today = Enforcement::default();
+}
+
+/// Corrects the times that were recorded before cluster time was set back by `ms`.
+pub(super) fn time_back(state: &mut State, ms: u64) {
+    let gates = Arc::make_mut(&mut state.gates);
+    gates.agents.time_back(state.now, ms);
+
+    let latest = state.now.plus_ms(policy::MAX_OPENING_MS);
+    gates.openings = gates.openings.iter().map(|(pool, until)| (pool.clone(), latest.min(*until))).collect();
+}
+
+/// Returns the next record that is due at `at`: expired agents, or a change in a pool's state.
+pub(super) fn due(state: &State, at: Moment, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
+    if budget == 0 || next_deadline(state)? > at {
+        return None;
+    }
+
+    let expired = agent::expired(state, at, budget);
+    if !expired.is_empty() {
+        return Some((CommandKind::PassTime, expired));
+    }
+    enforcement::next_change(state)
+}
+
+pub(super) fn next_deadline(state: &State) -> Option<Moment> {
+    if state.gates.today.has_unrecorded() { Some(state.now) } else { state.gates.agents.next_expiry() }
+}

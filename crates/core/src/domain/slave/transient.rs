@@ -1,0 +1,49 @@
+//! Transient slaves, such as a team on one host, which report only while they have usage (since rules version 9).
+//!
+//! A slave declares itself transient through the name of its epoch. That needs no new field in usage reports, which
+//! older nodes would reject, and only an account that may report for the slave can do it.
+
+use std::ops::Bound;
+
+use super::Slave;
+use crate::domain::name::SlaveId;
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
+
+/// The start of the epochs of transient slaves.
+pub const EPOCH_PREFIX: &str = "qm-transient:";
+/// How long an idle transient slave is kept. After this time, its old reports are too old to be counted a second time.
+const KEPT_MS: u64 = 7 * 86_400_000;
+/// Maximum number of slaves that one sweep examines.
+const MAX_SWEPT: usize = 500;
+
+/// Returns true if a slave is transient.
+#[must_use]
+pub fn is_transient(state: &State, slave: &Slave) -> bool {
+    state.rules.has_transient_slaves() && slave.epochs.last().is_some_and(|epoch| epoch.name.starts_with(EPOCH_PREFIX))
+}
+
+/// Returns true if a slave is transient and has not reported lately, so that it needs nobody's attention.
+#[must_use]
+pub fn is_idle(state: &State, id: &str) -> bool {
+    let is_quiet = |slave: &Slave| slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now;
+    state.slaves.get(id).is_some_and(|slave| is_quiet(slave) && is_transient(state, slave))
+}
+
+/// Examines the slaves that follow `after`. Returns the expired ones, and the value of `after` for the next sweep.
+pub(in crate::domain) fn sweep(state: &State, after: &str) -> (Vec<SlaveId>, SlaveId) {
+    let slaves: Vec<_> = state.slaves.range(Bound::Excluded(after), Bound::Unbounded).take(MAX_SWEPT).collect();
+    let next = slaves.get(MAX_SWEPT - 1).map(|last| last.id.clone()).unwrap_or_default();
+
+    let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < state.now && is_transient(state, slave);
+    (slaves.into_iter().filter(|slave| is_expired(slave)).map(|slave| slave.id.clone()).collect(), next)
+}
+
+pub(in crate::domain) fn expired(state: &mut State, slaves: &[SlaveId]) {
+    for slave in slaves {
+        // A replay that skips usage records does not know the slave.
+        if state.slaves.contains_key(slave) {
+            super::forgotten(state, slave);
+        }
+    }
+}

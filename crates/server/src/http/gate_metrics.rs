@@ -1,0 +1,33 @@
+//! The metrics about gates and their agents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_core::domain::gate::enforcement::{GateState, state_of};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::metrics::{self, Exposition, value};
+
+/// Maximum number of hosts per user and kind of problem. Neither one account's hosts nor dead ones can hide the others.
+const MAX_HOSTS: usize = 100;
+
+pub(super) fn write(text: &mut Exposition, state: &State) {
+    let gates = state.pools.by_name.values().filter_map(|pool| {
+        let gate = Some(state_of(state, pool)).filter(|gate| *gate != GateState::Open)?;
+        let owner = state.pools.owners.get(&pool.name).map_or("", Name::as_str);
+        Some((vec![pool.stack.as_str(), pool.name.as_str(), owner, gate.name()], value(state.calendar.ends.seconds())))
+    });
+    text.gauge(metrics::POOL_GATE, gates);
+
+    let mut problems = BTreeSet::new();
+    let mut counts = BTreeMap::new();
+    for (key, agent) in state.gates.agents.by_key() {
+        for (problem, _) in agent.current_problems(state) {
+            let count = counts.entry((&key.user, problem)).or_insert(0);
+            *count += 1;
+            if *count <= MAX_HOSTS {
+                problems.insert(vec![key.host.as_str(), problem]);
+            }
+        }
+    }
+    text.gauge(metrics::AGENT_PROBLEM, problems.into_iter().map(|labels| (labels, 1.0)));
+}
