@@ -1005,6 +1005,41 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim, source: eda, feature: simulator }
             exp_annotations: { summary: "No sim seats are granted, because simulator on eda has no recent reading", description: "Check the agent, and run `quartermaster source check` on its machine.", runbook_url: docs/monitoring.md#seatreadingstale }
       - { eval_time: 30m, alertname: SeatReadingStale, exp_alerts: [] }
+  # The pool is near for 10 minutes, and then closed for 10. The cluster loses its leader after 30 minutes.
+  - name: gates and agents
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x30 0x10' }
+      - { series: 'quartermaster_pool_gate_until_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="s",pool="web",owner="web-team",state="near"}', values: '86400x9 stale' }
+      - { series: 'quartermaster_pool_gate_until_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="s",pool="web",owner="web-team",state="closed"}', values: '_x10 86400x9 stale' }
+      - { series: 'quartermaster_agent_problem{job="quartermaster",cluster="c1",instance="n1",host="h1",problem="counter"}', values: '1x40' }
+      - { series: 'quartermaster_agent_problem{job="quartermaster",cluster="c1",instance="n1",host="h2",problem="silent"}', values: '1x40' }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: AgentFailing, exp_alerts: [] }
+      - { eval_time: 5m, alertname: PoolGateClosed, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: PoolGateNear
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: s, pool: web, owner: web-team }
+            exp_annotations: { summary: "Pool web is running out of today's budget", description: "Its gate closes when the budget is spent, unless it is in warn-only mode.", runbook_url: docs/monitoring.md#poolgatenear }
+      - { eval_time: 15m, alertname: PoolGateNear, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: PoolGateClosed
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: s, pool: web, owner: web-team }
+            exp_annotations: { summary: "Pool web is closed until 1970-01-02 00:00:00 +0000 UTC", description: "Its logs are being diverted. An operator can raise the quota, or run `quartermaster pool open`.", runbook_url: docs/monitoring.md#poolgateclosed }
+      - eval_time: 15m
+        alertname: AgentFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, host: h1, problem: counter }
+            exp_annotations: { summary: "The counter of the agent on h1 is failing", description: "Run `quartermaster agent list` to see the cause.", runbook_url: docs/monitoring.md#agentfailing }
+      - eval_time: 15m
+        alertname: AgentSilent
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, host: h2 }
+            exp_annotations: { summary: "The agent on h2 has stopped checking in", description: "Usage on that host is not being counted, and its gate no longer changes.", runbook_url: docs/monitoring.md#agentsilent }
+      - { eval_time: 25m, alertname: PoolGateClosed, exp_alerts: [] }
+      - { eval_time: 35m, alertname: AgentSilent, exp_alerts: [] }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
   - name: certificates
     interval: 1m

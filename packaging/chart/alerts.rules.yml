@@ -133,6 +133,39 @@ groups:
         annotations:
           summary: Pool {{ $labels.pool }} is in violation
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolinviolation'
+      - alert: PoolGateNear
+        expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="near"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: Pool {{ $labels.pool }} is running out of today's budget
+          description: Its gate closes when the budget is spent, unless it is in warn-only mode.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolgatenear'
+      - alert: PoolGateClosed
+        expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="closed"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: Pool {{ $labels.pool }} is closed until {{ $value | humanizeTimestamp }}
+          description: Its logs are being diverted. An operator can raise the quota, or run `quartermaster pool open`.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolgateclosed'
+      # Without a majority, no agent can check in.
+      - alert: AgentFailing
+        expr: max by (job, cluster, namespace, service, host, problem) (quartermaster_agent_problem{problem=~"counter|gate"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.problem }} of the agent on {{ $labels.host }} is failing
+          description: Run `quartermaster agent list` to see the cause.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#agentfailing'
+      - alert: AgentSilent
+        expr: max by (job, cluster, namespace, service, host) (quartermaster_agent_problem{problem="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The agent on {{ $labels.host }} has stopped checking in
+          description: Usage on that host is not being counted, and its gate no longer changes.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#agentsilent'
       - alert: SeatsNearlyGone
         expr: quartermaster:seats_in_use:ratio >= 0.9
         for: 15m

@@ -1,0 +1,1 @@
+"""Soak tests of team budgets, with the recipes in examples/budgets."""
