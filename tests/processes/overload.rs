@@ -21,8 +21,8 @@ fn with_connections(nodes: usize, connections: usize) -> (Cluster, String) {
         &json!({"name": "batch", "password": "long enough", "roles": ["seat_holder"]}),
     );
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "batch", "label": "jobs"}));
-    let token = token["token"].as_str().expect("the request is sent").to_owned();
-    fs::write(cluster.path("token"), &token).expect("the request is sent");
+    let token = token["token"].as_str().expect("the token is a string").to_owned();
+    fs::write(cluster.path("token"), &token).expect("the token is saved");
 
     cluster.nodes[0].arguments.push(format!("--connections={connections}"));
     cluster.restart(0);

@@ -40,7 +40,7 @@ class Site:
 
         cluster.install_licenses(LARGE_LICENSE, {"label": "CAD", "seats": [{"type": "cad", "count": 1}]})
         self.call("PATCH", "seats/cad", {"lease_ms": 60_000})
-        for user, role in (("batch", "seat_holder"), ("agent", "slave")):
+        for user, role in (("batch", "seat_holder"), ("agent", "reporter")):
             self.add_user(user, role)
             local.write_secret(cluster.home / user, self.call("POST", "tokens", {"user": user, "label": "fleet"})["token"])
 
@@ -157,7 +157,7 @@ def agents(site: Site) -> None:
 
 def restart(site: Site) -> None:
     """all nodes restart under 20,000 agents with tokens, 1,000 with their own passwords, and 2,000 jobs"""
-    agent_login = site.password_login("host", "slave", site.scaled(1_000))
+    agent_login = site.password_login("host", "reporter", site.scaled(1_000))
     site.generate("--agents", site.scaled(1_000), *agent_login)
     site.start_agents(20_000)
     site.start_jobs(500, 500)

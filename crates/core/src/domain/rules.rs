@@ -154,6 +154,10 @@ predicates! {
     RULES_9 {
         /// Peers must send a summary of their log and journal.
         requires_history_summaries,
+        /// Pools have settings for their gates, and agents check in.
+        has_gates,
+        /// Slaves can be transient, in which case they are never silent and expire when they are idle.
+        has_transient_slaves,
         /// One account can have enough seats and queue entries for a large job array.
         allows_job_arrays,
         /// The state records what admitted a person or a job, and which token a seat's token came from.

@@ -8,6 +8,7 @@ mod backlog;
 mod client_address;
 mod connection;
 mod filters;
+mod gate_metrics;
 pub mod health;
 pub mod limits;
 pub mod listener;
