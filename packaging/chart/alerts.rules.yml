@@ -481,6 +481,13 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.dialect }} API responses are 5xx errors"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apierrors'
+      - alert: NodeOverloaded
+        expr: sum without (work) (rate(quartermaster_http_shed_total[2m])) > 0 or sum without (limit) (rate(quartermaster_http_refused_connections_total[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.pod $labels.instance }} is overloaded and turns away {{ $value | humanize }} requests per second"
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#nodeoverloaded'
       # These routes use long polling to wait for the next record or for a seat.
       - alert: ApiSlow
         expr: histogram_quantile(0.99, sum by (job, cluster, namespace, service, dialect, le) (rate(quartermaster_http_request_duration_seconds_bucket{route!~"/api/v1/journal|/api/v1/sessions(/[{]id[}]/beat)?"}[5m]))) > 1
@@ -518,7 +525,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} of the nodes cannot read the keys of OpenID Connect provider {{ $labels.provider }}"
+          summary: "{{ $value }} of the nodes cannot use OpenID Connect provider {{ $labels.provider }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#oidcproviderdown'
       # The settings differ briefly during a rolling restart.
       - alert: OidcSettingsDiffer

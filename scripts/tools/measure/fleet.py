@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from measure.balancer import configuration
 from testkit.checks import expect, expect_equal, say, wait_until
 from testkit.client import PASSWORD
 from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
@@ -18,6 +17,8 @@ from testkit.legacy import local
 from testkit.node import current_binary
 from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
+
+from measure.balancer import configuration
 
 # The generator starts its clients over this time, which is also the default report interval.
 WARM_UP_SECONDS = 60
@@ -102,11 +103,12 @@ class Site:
         return was_overloaded
 
     def kill_leader_halfway(self) -> None:
+        end = time.monotonic() + WARM_UP_SECONDS + self.seconds
         self.watch_status(WARM_UP_SECONDS + self.seconds / 2)
         self.cluster.leader_first()[0].kill()
         self.watch_status(self.seconds / 4)
         self.cluster.start_all()
-        self.watch_status(self.seconds / 4 - 15)
+        self.watch_status(end - time.monotonic() - 15)
         say(self.cluster.command("seat", "list"))
 
     def finish(self) -> None:

@@ -10,7 +10,8 @@ use super::provider::{Key, Provider, base64};
 
 /// Returns the provider's name and its settings for each row.
 fn table() -> Vec<(&'static str, String)> {
-    let (_, section) = include_str!("../../../docs/oidc.md").split_once("\n## Providers\n").unwrap();
+    let (_, section) =
+        include_str!("../../../docs/oidc.md").split_once("\n## Providers\n").expect("the guide lists providers");
     let rows =
         section.lines().skip_while(|line| !line.starts_with("|---")).skip(1).take_while(|line| line.starts_with('|'));
     let profile = |row: &'static str| {
@@ -30,7 +31,7 @@ fn imitate(name: &str, provider: &Provider) -> Value {
         "Google" => return json!({"email": "jane", "hd": "licensing"}),
         "Entra ID, v1 tokens" => return json!({"upn": "jane", "groups": ["licensing"]}),
         "Entra ID, own signing key" => {
-            let keys = served.pages.insert("/keys", json!({"keys": [Key::ec().public()]})).unwrap();
+            let keys = served.pages.insert("/keys", json!({"keys": [Key::ec().public()]})).expect("keys were served");
             served.pages.insert("/keys?appid=CLIENT_ID", keys);
         }
         "AD FS" => {
@@ -49,7 +50,10 @@ fn imitate(name: &str, provider: &Provider) -> Value {
         }
         "OpenAM, Jenkins" => {
             let mut key = provider.key.public();
-            key["n"] = base64([vec![0], URL_SAFE_NO_PAD.decode(key["n"].as_str().unwrap()).unwrap()].concat()).into();
+            key["n"] = base64(
+                [vec![0], URL_SAFE_NO_PAD.decode(key["n"].as_str().expect("a modulus")).expect("base64")].concat(),
+            )
+            .into();
             served.pages.insert("/keys", json!({"keys": [key]}));
         }
         _ => panic!("the manual lists {name}, which has no imitation"),

@@ -48,7 +48,7 @@ fn stale_call(cluster: &Cluster) -> Call {
         route: &ROUTES[0],
         path_params: PathParams::new(),
         body: Body::empty(),
-        caller: Some(Caller { actor: admin(0), rights: Set::new(), slave: None, closing: false }),
+        caller: Some(Caller { actor: admin(0), rights: Set::new(), slave: None, closing: false, is_lapsed: false }),
         credentials: Some(Credentials::Password { user: "admin".into(), password: PASSWORD.into() }),
         view: None,
     }

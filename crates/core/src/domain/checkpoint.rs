@@ -450,9 +450,7 @@ fn load(state: &mut State, chunk: Chunk) {
         | Chunk::SeatQueue(_)
         | Chunk::SeatDays(_)
         | Chunk::BoundTypes(_)
-        | Chunk::UnboundTypes(_) => {
-            load_seats(Arc::make_mut(&mut state.seats), chunk);
-        }
+        | Chunk::UnboundTypes(_) => load_seats(Arc::make_mut(&mut state.seats), chunk),
     }
 }
 

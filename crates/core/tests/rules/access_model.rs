@@ -348,8 +348,8 @@ fn violations(rules: u32, history: &[Step]) -> BTreeSet<Violation> {
     }
 
     let mut loader = Loader::default();
-    encode_chunks(model.state()).for_each(|chunk| loader.take(&chunk).unwrap());
-    assert_eq!(loader.finish().unwrap().accounts, model.state().accounts);
+    encode_chunks(model.state()).for_each(|chunk| loader.take(&chunk).expect("the chunk is valid"));
+    assert_eq!(loader.finish().expect("the checkpoint is complete").accounts, model.state().accounts);
     model.violations
 }
 

@@ -17,7 +17,6 @@ use super::{check_roles, derived, user_group};
 use crate::domain::command::{CommandKind, Intent};
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, blake3, check_name, check_range, check_text};
-use crate::domain::pool_owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
