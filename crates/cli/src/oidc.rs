@@ -133,6 +133,7 @@ async fn check_token(context: &Context, client: &Client, file: &Path) -> Result<
 
 /// The arguments of `user trust` and `user untrust`.
 #[derive(Debug, Args)]
+#[group(skip)]
 pub(super) struct Trust {
     /// User name
     name: String,
@@ -222,7 +223,9 @@ impl Link {
         let group: UserGroup = reply.read()?;
         if !group.left.is_empty() {
             let people = plain(&group.left.join(", "));
-            warnings::warn(&format!("these people leave the group until a link admits them at a sign-in: {people}"));
+            warnings::warn(&format!(
+                "these people leave the group, and lose their tokens and seats unless another link admits them: {people}"
+            ));
         }
         context.out.either(&reply.json()?, || lines("linked to", &group.links))
     }

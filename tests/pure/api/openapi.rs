@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than
 /// the transcripts begin with: `unlockUser` answers like `getUser`, `savedBackup` without a body. A backup needs files, a
-/// signature a key, and `loginWithIdToken` a provider; it responds like `login`. The last is the document itself.
-const UNSEEN: [&str; 14] = [
+/// signature a key, and `loginWithIdToken`, `attachIdentity` and `movePeople` a provider. The last is the document itself.
+const UNSEEN: [&str; 16] = [
     "promote",
     "removeMember",
     "transferLeader",
@@ -25,6 +25,8 @@ const UNSEEN: [&str; 14] = [
     "proveSession",
     "trueUpReport",
     "loginWithIdToken",
+    "attachIdentity",
+    "movePeople",
     "openapi",
 ];
 

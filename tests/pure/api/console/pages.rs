@@ -41,7 +41,9 @@ async fn every_link_works_and_names_are_escaped() {
         desk.act("create-pool", &pool).await;
         desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 5, "host": name}]})).await;
         desk.act("create-role", &[("name", name)]).await;
-        desk.act("create-user", &[("name", name), ("password", PASSWORD), ("_repeated", PASSWORD)]).await;
+        // New user names cannot contain invisible characters.
+        let user = name.trim_start_matches('\u{202e}');
+        desk.act("create-user", &[("name", user), ("password", PASSWORD), ("_repeated", PASSWORD)]).await;
         desk.api("POST", "sessions", json!({"type": "review", "client": name, "queue": true})).await;
         desk.api("POST", "sessions", json!({"type": name})).await;
     }
