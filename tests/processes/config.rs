@@ -151,7 +151,7 @@ fn apply_converges_even_if_killed_at_every_step() {
 }
 
 #[test]
-fn a_pool_that_loses_max_keeps_its_budget_between_the_steps() {
+fn a_pool_that_loses_max_cannot_close_between_the_steps() {
     let cluster = licensed();
     apply(&cluster, "pools.web.quota = '1GB'", "").succeeds();
     let text = export(&cluster).replace("\"MAX\"", "\"2 GB\"").replace("\"1 GB\"", "\"MAX\"");
@@ -159,7 +159,12 @@ fn a_pool_that_loses_max_keeps_its_budget_between_the_steps() {
 
     assert_eq!(apply_watched(&cluster, |number| number == 1), None);
     let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
-    assert_eq!(pool["gate"]["budget_bytes"], (2_u64 << 30) - 1);
+    assert_eq!(pool["gate"]["warn_only"], true);
+
+    assert_eq!(apply_watched(&cluster, |_| true), Some(0));
+    let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
+    assert_eq!(pool["gate"]["warn_only"], false);
+    assert_eq!(pool["gate"]["budget_bytes"], 2_u64 << 30);
 }
 
 #[test]

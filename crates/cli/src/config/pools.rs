@@ -56,7 +56,6 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let mut steps: Vec<Step> =
         deleted.map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete_pool(name))).collect();
     let max_stacks: Names = end.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
-    let mut releasing = Vec::new();
     let mut taking = Vec::new();
     for (name, later) in &end {
         let before = get(found, name).filter(|pool| stays(name, pool));
@@ -67,16 +66,9 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         let slaves = before.filter(|_| !lists_slaves).map_or(&later.slaves, |before| &before.slaves).clone();
         let later = &Pool { slaves, ..later.clone() };
         let between = before.map(|before| least(before, later, max_stacks.contains(later.stack())));
-        let loses_max = before.is_some_and(Pool::is_max) && between.as_ref().is_some_and(|pool| !pool.is_max());
-        releasing
-            .extend(between.as_ref().and_then(|between| step(name, before, between)).map(|step| (loses_max, step)));
+        steps.extend(between.as_ref().and_then(|between| step(name, before, between)));
         taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
     }
-
-    // A pool that loses MAX gets a size instead, which the others may have to release first.
-    releasing.sort_by_key(|(loses_max, _)| *loses_max);
-    steps.extend(releasing.into_iter().map(|(_, step)| step));
-
     // The cluster refuses MAX once no quota is left, so that pool goes first.
     taking.sort_by_key(|(is_sized, _)| *is_sized);
     steps.extend(taking.into_iter().map(|(_, step)| step));
@@ -91,14 +83,18 @@ fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
 /// Returns a pool after it has released the quota and slaves that it loses. If it gains nothing, that is its final state.
 fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
     let quota = match (before.is_max(), later.is_max()) {
-        // The next MAX pool needs one free byte. A lower quota could close this pool's gate between two steps.
-        (true, false) if has_max => Some(Quota::Bytes(later.sized().saturating_sub(1))),
+        (true, false) if has_max => Some(Quota::Bytes(0)),
         (false, false) if later.sized() < before.sized() => later.quota,
         // The pools that grow need what it releases, and their steps come later.
         _ => before.quota,
     };
     let slaves = before.slaves.as_ref().zip(later.slaves.as_ref()).map(|(before, later)| before & later);
-    let least = Pool { quota, slaves, ..before.clone() };
+    let mut least = Pool { quota, slaves, ..before.clone() };
+
+    // The temporary quota of zero is not a budget, so it must not close the pool's gate.
+    if before.is_max() && !least.is_max() && before.warn_only.is_some() {
+        least.warn_only = Some(true);
+    }
     if (&least.quota, &least.slaves) == (&later.quota, &later.slaves) { later.clone() } else { least }
 }
 
