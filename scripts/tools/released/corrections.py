@@ -8,7 +8,7 @@ from released.compare import VARIES
 from released.questions import Question
 
 CORRECTED_RELEASES = ("f014c14", "35f2d7e", "7a7d9ae")
-"""Later releases already include all of these corrections."""
+"""Later releases already include the corrections of responses and metrics."""
 
 NO_LOSS = ("license This year (", "license Ends on the third day (", "License Splunk Enterprise Download Trial (")
 """Expiries that take nothing away: another license has taken over, or the license's group is not active."""
@@ -68,6 +68,12 @@ def correct_metrics(metrics: dict[str, Any]) -> None:
     labels = metrics.get("quartermaster_source_license_expiry_timestamp_seconds", {}).get("labels", {})
     if "This year" in labels.get("label", []):
         labels["label"].remove("This year")
+
+
+def correct_defaults(commands: dict[str, Any]) -> None:
+    """Removes the fixed connection limits of versions up to 0.4. They now follow the limit on open files."""
+    for flag in ("--connections", "--connections-per-address"):
+        commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
 def unshared(page: Any) -> Any:

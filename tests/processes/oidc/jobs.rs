@@ -78,7 +78,7 @@ fn invalid_tokens(provider: &Provider) -> Vec<(String, &'static str)> {
         (valid.replace(&signature(&valid), &signature(&other)), "not signed by a current key"),
         (other, "no user trusts"),
         (token(json!({"project_id": "042"})), "no user trusts"),
-        (token(json!({"project_id": ["42"]})), "no user trusts"),
+        (token(json!({"project_id": ["4", "2", ["42"]]})), "no user trusts"),
         (token(json!({"project_id": null})), "no user trusts"),
         ("not.a.token".to_owned(), "not a JWT"),
     ]

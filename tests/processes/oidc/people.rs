@@ -164,7 +164,7 @@ fn responses_that_belong_to_another_sign_in_or_person_are_rejected() {
         (none.clone(), json!({"groups": null}), 403, "not in any group"),
         (json!({"_claim_names": {"groups": "src1"}}), json!({"groups": null}), 403, "too many"),
         (none.clone(), json!({"preferred_username": null}), 403, "no user name"),
-        (none.clone(), json!({"preferred_username": "admin"}), 409, "belongs to another account"),
+        (none.clone(), json!({"preferred_username": "admin"}), 403, "belongs to another account"),
     ] {
         shows(&office.sign_in(&claims, &user_info), status, expected);
     }
