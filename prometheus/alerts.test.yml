@@ -399,12 +399,17 @@ tests:
       - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="review"}', values: '10x40' }
       - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="search"}', values: '8x40' }
       - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="search"}', values: '10x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="sim"}', values: '65x40' }
+      - { series: 'quartermaster_seats_outside{job="quartermaster",cluster="c1",instance="n1",product="sim"}', values: '35x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="sim"}', values: '100x40' }
     alert_rule_test:
       - eval_time: 30m
         alertname: SeatsNearlyGone
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: review }
             exp_annotations: { summary: 90% of the review seats are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim }
+            exp_annotations: { summary: 100% of the sim seats are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
   # What a rule of the seat type forbids needs no more seats.
   - name: denied logins
     interval: 1m

@@ -17,7 +17,7 @@ fuzz_target!(init: seed(SEEDS.map(<[u8]>::to_vec)), |bytes: &[u8]| {
     let Ok(status) = parse(&text) else { return };
     assert!(status.features.values().any(|feature| feature.used.is_some()));
     assert!(status.features.values().all(|feature| feature.issued.is_none() || feature.used.is_some()));
-    assert!(parse(&format!("{text}\nError getting status: timed out\n")).is_err());
+    assert!(parse(&format!("{text}\nError getting status: timed out\n")).is_ok_and(|status| status.outage.is_some()));
     let server = format!("License server status: 1@a\n{text}\n");
     assert_eq!(parse(&server.repeat(2)), parse(&server), "a server that is listed twice was counted twice");
 });

@@ -2,10 +2,11 @@
 
 use std::fs;
 
+use quartermaster_testkit::wait_for;
 use serde_json::json;
 
 use crate::harness::Cluster;
-use crate::node::quartermaster;
+use crate::node::{BINARY, quartermaster};
 
 /// Runs an agent once. Its status program prints that a desktop holds this many of 3 seats.
 fn read(cluster: &Cluster, used: u64) {
@@ -31,10 +32,51 @@ fn a_job_runs_only_when_the_server_has_room() {
     read(&cluster, 1);
     job().exits(75).prints("2 requested, 1 of 2 free");
     cluster.run("seat list").succeeds().prints("OUTSIDE");
+    cluster.run("source features").succeeds().prints("simulator");
+    cluster.run("source holders sim").succeeds().prints("desk");
     read(&cluster, 0);
     job().succeeds().prints("started");
     cluster.run("seat unbind sim").succeeds().prints("unbound");
     cluster.run("seat list").succeeds().prints("no seat types");
+}
+
+#[test]
+fn a_job_without_a_license_is_requeued_a_bounded_number_of_times() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    for (script, runs, code) in [("exit 9", 3, 9), ("exit 8", 1, 8), ("[ $(wc -l <runs) = 2 ] || exit 7", 2, 0)] {
+        read(&cluster, 0);
+        fs::write(cluster.path("runs"), "").unwrap();
+        fs::write(cluster.path("job-token"), &cluster.token).unwrap();
+        let job = quartermaster("seat run sim --wait 1h --requeue-on 7,9 --max-requeues 2 -- sh -c");
+        let job = cluster.with_token("job-token", job.arg(format!("echo >>runs; {script}")));
+        std::thread::scope(|scope| {
+            let running = scope.spawn(|| job.run());
+            wait_for("the job's end", || {
+                read(&cluster, 0);
+                if running.is_finished() { Ok(()) } else { Err("it is running".to_owned()) }
+            });
+            running.join().unwrap().exits(code);
+        });
+        assert_eq!(fs::read(cluster.path("runs")).unwrap().len(), runs, "{script}");
+    }
+    assert_eq!(cluster.get(0, "/api/v1/sessions")["items"], json!([]));
+}
+
+#[test]
+fn each_type_has_its_own_amount_also_when_nested() {
+    let cluster = Cluster::start(1);
+    cluster.install(&cluster.signed(&json!({"label": "base", "seats": [{"type": "base", "count": 1, "workers": 1}]})));
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    read(&cluster, 0);
+
+    let script = format!(
+        "echo token=${{QUARTERMASTER_TOKEN_FILE-none}}; {BINARY} seat show sim --token-file token -o json | tr -d ' '"
+    );
+    for (types, used) in [("base sim=3".to_owned(), 3), (format!("base -- {BINARY} seat run sim=2"), 2)] {
+        let job = quartermaster(&format!("seat run {types} -- sh -c")).arg(&script);
+        cluster.with_token("token", job).run().succeeds().prints("token=none").prints(&format!("\"used\":{used}"));
+    }
 }
 
 #[test]
@@ -54,6 +96,11 @@ fn config_apply_creates_changes_and_prunes_bindings() {
         apply(text, "--check").succeeds();
     }
     apply("[seats.sim]\nspare = 2", "").succeeds().prints("spare 1 → 2");
+    for reservations in ["['GROUP ci']", "[]"] {
+        let text = format!("[seats.sim]\nserver_reservations = {reservations}");
+        apply(&text, "").succeeds().prints("GROUP ci");
+        apply(&text, "--check").succeeds();
+    }
     let shown = cluster.get(0, "/api/v1/seats/sim");
     assert_eq!([&shown["binding"]["spare"], &shown["rules"]["per_user"], &shown["kept"]], [2, 4, 1]);
 

@@ -55,6 +55,7 @@ mod serve;
 mod settings;
 mod slave;
 mod source;
+mod source_feature;
 mod stack;
 mod statement;
 mod status;

@@ -267,7 +267,9 @@ pub(super) fn warn_if_broad<'a>(
     intended: &[TrustRule],
     how_to_mark: &str,
 ) {
-    for rule in rules.into_iter().filter(|rule| trust_rule(rule).is_broad() && !intended.contains(rule)) {
+    // An invalid rule gets an error instead, which no mark would prevent.
+    let valid = rules.into_iter().filter(|rule| trust_rule(rule).check().is_ok());
+    for rule in valid.filter(|rule| trust_rule(rule).is_broad() && !intended.contains(rule)) {
         warnings::warn(&format!(
             "the rule `{}` has no claim that identifies its holder, such as project_id or sub, so it may admit \
              strangers; if that is intended, {how_to_mark}",

@@ -46,7 +46,7 @@ pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<
 
 /// Returns a random password that is never shown.
 pub(super) fn unknown_password() -> Secret {
-    Secret::new(&uuid::Uuid::new_v4().to_string())
+    Secret::new(&format!("{}{}", quartermaster_api::auth::password::DISCARDED, uuid::Uuid::new_v4()))
 }
 
 /// Prompts for a secret. `flag` is the option to suggest if there is no terminal.

@@ -3,7 +3,7 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    ExpiringLicense, PeriodPreset, Renewals, SeatDemand, VolumeDemand, hours_text, percent_text,
+    ExpiringContract, ExpiringLicense, PeriodPreset, Renewals, SeatDemand, VolumeDemand, hours_text, percent_text,
 };
 use quartermaster_types::quantity::human;
 
@@ -43,16 +43,34 @@ impl RenewalsCommand {
 fn tables(renewals: &Renewals) -> Vec<String> {
     let Renewals { within_days, from, to, .. } = renewals;
     let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "PEAK USE", "DAYS ABOVE"];
-    let licenses = grid(&heads, renewals.licenses.iter().flat_map(license_rows).collect(), &[4, 5]);
+    let licenses = grid(&heads, renewals.separate_licenses().iter().flat_map(license_rows).collect(), &[4, 5]);
     let none = if licenses.is_empty() { ": none" } else { "" };
     let heads = ["STACK", "QUOTA", "MEDIAN", "P90", "P95", "P99", "PEAK", "IDLE DAYS", "DAYS OVER"];
     let mut all = vec![
-        format!("Licenses that expire within {within_days} days{none}\n{licenses}"),
+        format!("Licenses that expire within {within_days} days{none}\n{licenses}{}", contracts(&renewals.contracts)),
         format!("Usage from {from} to {to}\n"),
         grid(&heads, renewals.stacks.iter().map(stack_row).collect(), &[1, 2, 3, 4, 5, 6, 7, 8]),
     ];
     all.extend(renewals.seat_types.iter().map(seats));
     all
+}
+
+fn contracts(all: &[ExpiringContract]) -> String {
+    let row = |one: &ExpiringContract| {
+        vec![
+            plain(&one.source),
+            format_cell(one.expires, Kind::Time),
+            one.features.to_string(),
+            one.reduced.to_string(),
+            format_cell(one.waited_ms, Kind::Wait),
+            plain(&one.shortfalls()),
+        ]
+    };
+    grid(
+        &["SOURCE", "EXPIRES", "FEATURES", "LOSE SEATS", "JOBS WAITED", "SHORT WITHOUT RENEWAL"],
+        all.iter().map(row).collect(),
+        &[2, 3],
+    )
 }
 
 fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {

@@ -14,12 +14,15 @@ use serde_json::json;
 
 use super::print::{self, Field, Kind, format_cell, grid, plain};
 use super::search::Search;
+use super::source_feature::{Selection, checked_holders};
 use super::{Context, Exit, Failure, Response, times};
 
 const EXAMPLES: &str = "\
 Examples:
   quartermaster source list
   quartermaster source licenses
+  quartermaster source features --search sim
+  quartermaster source holders simulator
   quartermaster source show splunk-eu
   quartermaster source history splunk-eu --from 2026-11-01
   quartermaster source check --config agent.toml
@@ -36,6 +39,10 @@ pub(super) enum SourceCommand {
     },
     /// List the licenses of all sources, with their usage and expiry
     Licenses,
+    /// List the features of FlexNet, RLM and similar servers, the fullest first
+    Features(Selection),
+    /// List who holds, has reserved or is waiting for the seats of a feature
+    Holders(Selection),
     /// Show a source's licenses, meters, warnings and messages
     Show {
         /// Source name
@@ -138,6 +145,8 @@ impl SourceCommand {
                     context.out.list(&all.json, &LICENSES)
                 }
             }
+            SourceCommand::Features(selection) => selection.features(context).await,
+            SourceCommand::Holders(selection) => selection.holders(context).await,
             SourceCommand::Show { name } => {
                 let one = Response::<Source>::to(Request::get(["sources", &name]), &client()?).await?;
                 context.out.either(&one.json, || {
@@ -180,7 +189,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     let checked = quartermaster_agent::check_sources(settings.source).await?;
     let items: Vec<_> = checked
         .iter()
-        .map(|one| json!({ "name": one.name, "state": one.state(), "report": one.report, "why": one.why }))
+        .map(|one| json!({ "name": one.name, "state": one.state(), "report": one.report, "why": one.why, "unclear": one.unclear }))
         .collect();
     let text = |one: &quartermaster_agent::Checked| {
         let outcome = one.report.problem.map_or(one.state().to_string(), |problem| format!("{problem}: {}", one.why));
@@ -188,6 +197,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
         plain(&format!("{} ({}): {outcome}", one.name, one.report.kind))
             + "\n"
             + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]), one.report.verdict.as_ref())
+            + &checked_holders(one)
     };
     context.out.either(&json!({ "items": items }), || checked.iter().map(text).collect::<Vec<_>>().join("\n"))?;
     match checked.iter().filter(|one| one.report.problem.is_some()).count() {

@@ -117,7 +117,7 @@ use reqwest::Url;
 use reqwest::header::HeaderValue;
 #[doc(hidden)]
 pub use seat::PLACE_EXPIRED;
-pub use seat::{Loss, LossReason, Seat, SeatError, SeatRequest};
+pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
 #[doc(hidden)]

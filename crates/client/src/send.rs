@@ -285,6 +285,9 @@ impl Client {
         if let Some(reason) = self.reason.as_ref().filter(|_| !request.is_read()) {
             headers.insert("quartermaster-reason", reason.clone());
         }
+        if let Some(end) = request.job_end {
+            headers.insert("quartermaster-job", HeaderValue::from_static(end));
+        }
         if request.asks_for_nodes {
             headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
         }

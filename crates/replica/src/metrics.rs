@@ -271,7 +271,7 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         SOURCE_LICENSE_COPY,
-        "1 if another source exports the expiry of the same shared license; otherwise absent.",
+        "1 if another series stands for this expiry: that of the same shared license, or of a feature with the same source and date; otherwise absent.",
         &["source", "license"],
     ),
     scraped(

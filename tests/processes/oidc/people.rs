@@ -286,3 +286,26 @@ fn a_local_account_becomes_a_persons_who_saves_a_login() {
     cluster.run("seat rules cad --allow user:jane").succeeds();
     cluster.run("user delete jane --yes").succeeds().prints("cad: allow");
 }
+
+#[test]
+fn people_keep_their_accounts_when_the_issuer_changes() {
+    let mut office = Office::new(1);
+    assert!(cookie(&office.sign_in(&json!({}), &json!({})), "__Host-qm").is_some());
+    let old = std::mem::replace(&mut office.provider, Provider::start(Key::ec())).server.url.clone();
+    let settings = fs::read_to_string(office.cluster.path("0.toml")).unwrap();
+    configure(&mut office.cluster, 0, &settings.replace(&old, &office.provider.server.url));
+    shows(&office.sign_in(&json!({}), &json!({})), 403, "belongs to another account");
+
+    office.cluster.run(&format!("oidc move --from-issuer {old} --provider corp")).succeeds();
+    assert!(cookie(&office.sign_in(&json!({}), &json!({})), "__Host-qm").is_some());
+}
+
+#[test]
+fn an_administrator_without_a_password_does_not_replace_the_last_one() {
+    let cluster = Cluster::start(1);
+    cluster.run("user create robot --role admin --no-password").succeeds();
+    cluster.run("user delete admin --yes").fails().prints("last enabled user with all rights");
+
+    cluster.write("PUT", "/api/v1/users/robot/password", &json!({"password": "now it has one"}));
+    cluster.run("user delete admin --yes").succeeds();
+}

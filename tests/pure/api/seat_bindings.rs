@@ -13,6 +13,7 @@ use super::fixture::PASSWORD;
 
 const SECOND: u64 = 1_000;
 
+/// Reports as an agent of version 0.4 does.
 async fn read(estate: &Estate, issued: u64, used: u64, hosts: Value) {
     let meters = [json!({"name": "simulator", "unit": "seats", "daily": false, "limit": issued, "used": used})];
     let holders = json!({"interval_ms": 10 * SECOND, "hosts": {"simulator": hosts}});
@@ -20,13 +21,13 @@ async fn read(estate: &Estate, issued: u64, used: u64, hosts: Value) {
     estate.ask(204, "POST sources/eda/readings", reading).await;
 }
 
-async fn bind(estate: &Estate, status: u16, name: &str, spare: u64) -> Value {
+pub(super) async fn bind(estate: &Estate, status: u16, name: &str, spare: u64) -> Value {
     let binding = json!({"source": "eda", "feature": "simulator", "spare": spare});
     estate.ask(status, &format!("PUT seats/{name}/binding"), binding).await
 }
 
 /// Returns an estate in which `sim` is bound to a feature with this many idle seats.
-async fn bound(issued: u64, spare: u64) -> Estate {
+pub(super) async fn bound(issued: u64, spare: u64) -> Estate {
     let estate = Estate::new();
     bind(&estate, 200, "sim", spare).await;
     read(&estate, issued, 0, json!({})).await;
@@ -34,25 +35,26 @@ async fn bound(issued: u64, spare: u64) -> Estate {
 }
 
 /// Requests tokens. The status is 201 for a seat, 202 for a place in the queue, and 409 for a refusal.
-async fn take(estate: &Estate, status: u16, client: &str, tokens: u64) -> Value {
+pub(super) async fn take(estate: &Estate, status: u16, client: &str, tokens: u64) -> Value {
     let checkout = json!({"type": "sim", "client": client, "workers": tokens, "queue": status == 202});
     estate.ask(status, "POST sessions", checkout).await
 }
 
-async fn counts(estate: &Estate) -> String {
+pub(super) async fn counts(estate: &Estate) -> String {
     let sim = estate.get("seats/sim").await;
     let (outside, unmatched) = (&sim["binding"]["outside"], &sim["binding"]["unmatched"]);
     format!("{} used, {outside} outside, {unmatched} unmatched, {} free", sim["used"], sim["free"])
 }
 
-async fn states(estate: &Estate) -> Vec<String> {
+pub(super) async fn states(estate: &Estate) -> Vec<String> {
     lines(&estate.get("sessions").await["items"], &["client", "state"])
 }
 
-fn assert_checkpoint_round_trips(estate: &Estate) {
+pub(super) fn assert_checkpoint_round_trips(estate: &Estate) {
     let (state, mut loader) = (estate.cluster.in_memory.view().state, Loader::default());
     encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk loads"));
-    assert_eq!(loader.finish().expect("it is complete").seats, state.seats);
+    let loaded = loader.finish().expect("it is complete");
+    assert_eq!((&loaded.seats, &loaded.sources), (&state.seats, &state.sources));
 }
 
 #[tokio::test]
@@ -63,6 +65,7 @@ async fn holders_are_matched_with_sessions_by_host() {
     take(&estate, 201, "", 1).await;
     assert_eq!(counts(&estate).await, "7 used, 0 outside, 0 unmatched, 12 free");
 
+    estate.at(5 * SECOND);
     // One job has not checked out yet, one seat on its network is a desktop's, and two are reserved on the server.
     read(&estate, 20, 10, json!({"ci-1": 3, "ci-1.lab": 2, "10.0.0.6": 1, "desk": 1, "": 1})).await;
     assert_eq!(counts(&estate).await, "7 used, 6 outside, 3 unmatched, 6 free");
@@ -75,7 +78,7 @@ async fn holders_are_matched_with_sessions_by_host() {
     take(&estate, 201, "ci-2", 10).await;
     let full = take(&estate, 409, "ci-2", 1).await;
     assert_eq!(full["error"]["numbers"], json!({"type": "sim", "count": 20, "held": 19, "kept": 1, "waiting": 0}));
-    assert!(!estate.get("journal?limit=1000").await.to_string().contains("desk"), "hosts are not stored");
+    assert!(!estate.get("journal?limit=1000").await.to_string().contains("desk"), "the journal does not show hosts");
 }
 
 #[tokio::test]
@@ -92,10 +95,10 @@ async fn a_reading_wakes_the_queue_in_order() {
     bind(&estate, 200, "sim", 0).await;
     assert_eq!(states(&estate).await, ["big held", "small held"]);
 
-    // A request that no longer fits into the license must not block the queue.
+    // A request that no longer fits into the license keeps its place, because the reading may be partial.
     take(&estate, 202, "huge", 5).await;
     read(&estate, 1, 1, json!({"small": 1})).await;
-    assert_eq!(states(&estate).await, ["big held", "small held"]);
+    assert_eq!(states(&estate).await, ["big held", "small held", "huge waiting"]);
     assert!(!estate.get("sessions").await.to_string().contains("unlicensed_seats"));
 }
 

@@ -33,6 +33,8 @@ pub struct SourceSettings {
     pub args: Option<Vec<String>>,
     /// The names or patterns of the features to report; defaults to all of them.
     pub features: Option<Vec<String>>,
+    /// Whether to send the names of the users who hold seats to the cluster.
+    pub user_names: Option<bool>,
     /// The time between two runs of the program, in milliseconds.
     pub interval_ms: Option<u64>,
     /// The program's time limit, in milliseconds.
@@ -108,7 +110,7 @@ impl SourceSettings {
                 "api_key_file only works with Elasticsearch: set user and password_file, or token_file".to_owned()
             );
         }
-        let runs_program = matches!(self.kind, SourceKind::Flexnet | SourceKind::Rlm | SourceKind::Command);
+        let runs_program = self.kind.has_features();
         if let Some(key) = if runs_program { self.http_key() } else { self.program_key() } {
             return Err(format!("{key} does not apply to kind {}", self.kind));
         }
@@ -143,6 +145,7 @@ impl SourceSettings {
             ("server", self.server.is_some()),
             ("args", self.args.is_some()),
             ("features", self.features.is_some()),
+            ("user_names", self.user_names.is_some()),
             ("interval_ms", self.interval_ms.is_some()),
             ("timeout_ms", self.timeout_ms.is_some()),
         ])

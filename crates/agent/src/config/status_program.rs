@@ -11,7 +11,7 @@ use super::source::SourceSettings;
 
 /// Default time limit of a status program, in milliseconds.
 const DEFAULT_TIMEOUT_MS: u64 = 25_000;
-/// Maximum number of patterns in `features`, which is also the maximum number of meters of a source.
+/// Maximum number of patterns in `features`.
 const MAX_PATTERNS: usize = 1_000;
 
 /// A validated status program.
@@ -24,6 +24,7 @@ pub(crate) struct ProgramConfig {
     pub(crate) expiry_args: Option<Vec<String>>,
     /// The patterns of the features to report, each with its text. If there are none, all features are reported.
     pub(crate) features: Vec<(String, Glob)>,
+    pub(crate) sends_user_names: bool,
     pub(crate) interval: Duration,
     pub(crate) timeout: Duration,
 }
@@ -48,6 +49,7 @@ impl ProgramConfig {
             usage_args,
             expiry_args,
             features: settings.features.iter().flatten().map(pattern).collect::<Result<_, String>>()?,
+            sends_user_names: settings.user_names.unwrap_or(false),
             interval: time("interval_ms", settings.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS))?,
             timeout: time("timeout_ms", settings.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS))?,
         })

@@ -1,6 +1,8 @@
 //! The data that a product's reader collects from a source.
 
-use quartermaster_types::api::{Severity, SourceHolders, SourceLicense, SourceMessage, SourceMeter, SourceVerdict};
+use quartermaster_types::api::{
+    Severity, SourceHolders, SourceLicense, SourceMessage, SourceMeter, SourceSurvey, SourceVerdict,
+};
 
 use super::fetch::is_unavailable;
 use super::fields::tidy;
@@ -16,6 +18,9 @@ pub(super) struct Found {
     pub(super) is_verdict_partial: bool,
     /// The hosts that hold seats, if the source was read with a status program.
     pub(super) holders: Option<SourceHolders>,
+    pub(super) survey: Option<SourceSurvey>,
+    /// The lines of a status program that were not understood.
+    pub(super) unclear: Vec<String>,
     /// Why the reading is incomplete.
     pub(super) partial: Option<Failed>,
 }

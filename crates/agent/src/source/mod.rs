@@ -41,8 +41,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const URL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of sources that a single pass reads concurrently.
 const MAX_CONCURRENT_READS: usize = 200;
-/// Maximum number of licenses, and of meters, per source. This is the cluster's limit.
+/// Maximum number of licenses, and of meters, that are read from an API.
 const MAX_PER_SOURCE: usize = 1_000;
+/// The same for a status program. The cluster keeps fewer, but only it knows which features are bound.
+const MAX_PER_PROGRAM: usize = 30_000;
 /// A daily counter is not read this close to midnight, because the server's clock may be on the other side of it.
 const MIDNIGHT: Duration = Duration::from_secs(120);
 
@@ -55,6 +57,8 @@ pub struct Checked {
     pub report: SourceReading,
     /// A description of the failure; empty on success.
     pub why: String,
+    /// The lines of a status program that were not understood. They are never sent, because they may name users.
+    pub unclear: Vec<String>,
 }
 
 impl Checked {
@@ -116,8 +120,9 @@ impl Reader {
         };
         let zone = self.config.zone.clone().unwrap_or(TimeZone::UTC);
         let read = Box::pin(program.read(&zone)).await;
-        match read.and_then(|found| within_limits(found).map_err(|failed| failed.hint("set features to report fewer")))
-        {
+        match read.and_then(|found| {
+            within_limits(found, MAX_PER_PROGRAM).map_err(|failed| failed.hint("set features to report fewer"))
+        }) {
             Ok(found) => self.found(found, Timestamp::now()),
             Err(failed) => self.failed(failed),
         }
@@ -165,11 +170,12 @@ impl Reader {
             SourceKind::Elastic => Box::pin(elastic::read(server)).await,
             _ => Box::pin(redis::read(server, &self.config.name)).await,
         }?;
-        within_limits(found)
+        within_limits(found, MAX_PER_SOURCE)
     }
 
     fn found(&self, found: Found, at: Timestamp) -> Checked {
-        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, holders, partial } = found;
+        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, holders, survey, unclear, partial } =
+            found;
         let date = |at: Timestamp| self.config.zone.as_ref().map(|zone| zone.to_datetime(at).date());
         if date(at - MIDNIGHT) != date(at + MIDNIGHT) {
             meters.iter_mut().filter(|meter| meter.daily).for_each(|meter| meter.used = None);
@@ -199,7 +205,8 @@ impl Reader {
             SourceReport { kind: self.config.kind, day, licenses: Some(licenses), meters: Some(meters), problem };
         let mut report = SourceReading::new(report, verdict);
         report.holders = holders;
-        Checked { name: self.config.name.clone(), report, why: why.unwrap_or_default() }
+        report.survey = survey;
+        Checked { name: self.config.name.clone(), report, why: why.unwrap_or_default(), unclear }
     }
 
     fn failed(&self, Failed { problem, why, .. }: Failed) -> Checked {
@@ -211,13 +218,14 @@ impl Reader {
             name: self.config.name.clone(),
             report: SourceReading::new(report, is_peer.then(Default::default)),
             why,
+            unclear: Vec::new(),
         }
     }
 }
 
-fn within_limits(found: Found) -> Result<Found, Failed> {
-    if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE {
-        let why = format!("the source has more than {MAX_PER_SOURCE} licenses or meters");
+fn within_limits(found: Found, max: usize) -> Result<Found, Failed> {
+    if found.licenses.len().max(found.meters.len()) > max {
+        let why = format!("the source has more than {max} licenses or meters");
         return Err(Failed::new(SourceProblem::TooLarge, why));
     }
     Ok(found)

@@ -95,13 +95,16 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     }
 }
 
-/// Sends a reading. Nodes before version 0.4 reject its verdict as an unknown field, so they get it again without one.
+/// Sends a reading. Older nodes reject its survey or its verdict as an unknown field, so they get it again without that.
 async fn report<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
     read: &Checked,
 ) -> Result<(), ClientError> {
     let request = |reading: &SourceReading| Request::post(["sources", &read.name, "readings"]).json(reading);
     match send(cluster, request(&read.report)).await {
+        Err(ClientError::Refused { status: 400 | 413, .. }) if read.report.survey.is_some() => {
+            send(cluster, request(&read.report.clone().without_survey())).await
+        }
         Err(ClientError::Refused { status: 400, error, .. }) if error.message.contains("unknown field `verdict`") => {
             send(cluster, request(&read.report.clone().without_verdict())).await
         }

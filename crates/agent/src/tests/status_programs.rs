@@ -17,7 +17,7 @@ const RLMSTAT: &str = include_str!("status_samples/rlmstat.txt");
 
 fn summary(status: &Status) -> Vec<String> {
     let features = status.features.iter();
-    features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, one.hosts)).collect()
+    features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, one.hosts())).collect()
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn lmstat_headings_give_the_counts_and_holders_give_the_hosts() {
     }
     let two_servers = flexnet::parse(&format!("{LMSTAT}{}", LMSTAT.replace("27000@", "28000@"))).unwrap();
     let simulator = &two_servers.features["simulator"];
-    assert_eq!((simulator.used, simulator.issued, simulator.hosts["ci-2"]), (Some(54), Some(80), 4));
+    assert_eq!((simulator.used, simulator.issued, simulator.hosts()["ci-2"]), (Some(54), Some(80), 4));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn expiry_dates_are_found_by_their_heading() {
     assert_eq!(format!("{:?}", flexnet::parse_expiries(LMSTAT_I).unwrap()), expected);
     let other_order = flexnet::parse_expiries("Feature Version #licenses Expires Vendor\na 1.0 2 1-feb-2030 acme\n");
     assert_eq!(format!("{:?}", other_order.unwrap()), r#"{"a": {Some(2030-02-01): Some(2)}}"#);
-    for text in ["", "a 1.0 2 1-feb-2030 acme", &LMSTAT_I.replace("31-dec", "31-feb")] {
+    for text in ["", "a 1.0 2 1-feb-2030 acme"] {
         assert!(flexnet::parse_expiries(text).is_err(), "{text}");
     }
 }
@@ -59,18 +59,11 @@ fn rlmstat_pools_add_up_and_reservations_count_as_used() {
 }
 
 #[tokio::test]
-async fn output_that_is_not_understood_is_an_error() {
-    for text in [
-        "",
-        "Users of a:  (Error: 4 licenses, unsupported by licensed server)",
-        &format!("{LMSTAT}Error getting status: Cannot connect to license server system. (-15,570)"),
-        &LMSTAT.replace("Total of 27 licenses in use", "27 Lizenzen belegt"),
-        &LMSTAT.replace("Total of 27", "Total of -27"),
-        &LMSTAT.replace("27 licenses in use", "27 floating non-reserved licenses in use"),
-    ] {
+async fn output_without_any_count_is_an_error() {
+    for text in ["", "Users of a:  (Error: 4 licenses, unsupported by licensed server)"] {
         assert!(flexnet::parse(text).is_err(), "{text}");
     }
-    for text in ["", "Error connecting to \"rlm\" server", &RLMSTAT.replace("inuse: 4", "in use: 4"), LMSTAT] {
+    for text in ["", "Error connecting to \"rlm\" server", LMSTAT] {
         assert!(rlm::parse(text).is_err(), "{text}");
     }
     for text in [
@@ -80,10 +73,53 @@ async fn output_that_is_not_understood_is_an_error() {
         r#"{"features": [{"name": "a", "issued": 2}]}"#,
         r#"{"features": [{"name": "a", "issued": 2, "used": 1, "host": {}}]}"#,
         r#"{"features": [{"name": "a", "issued": 2, "used": 1, "hosts": {"h": 2}}]}"#,
-        r#"{"features": [{"name": "a", "issued": 2, "used": 1, "expires": "soon"}]}"#,
     ] {
         let checked = read("status", &format!("echo '{text}'"), "kind = 'command'").await;
         assert_eq!(checked.report.problem, Some(SourceProblem::Unreadable), "{text}");
+    }
+}
+
+#[test]
+fn an_unclear_item_affects_only_itself() {
+    for counts in
+        ["27 Lizenzen belegt", "Total of -27 licenses in use", "Total of 27 floating non-reserved licenses in use"]
+    {
+        let status = flexnet::parse(&LMSTAT.replace("Total of 27 licenses in use", counts)).unwrap();
+        assert_eq!([status.features["simulator"].used, status.features["waves"].used], [None, Some(0)]);
+        assert!(status.unclear[0].contains(counts));
+    }
+
+    let failing =
+        "License server status: 1@b\nUsers of simulator:  (Error: 7 licenses, unsupported by licensed server)\n";
+    for text in [format!("{failing}{LMSTAT}"), format!("{LMSTAT}{failing}")] {
+        assert_eq!(flexnet::parse(&text).unwrap().features["simulator"].issued, Some(40));
+    }
+
+    let status = rlm::parse(&RLMSTAT.replace("UNCOUNTED, inuse: 1", "Token-based license")).unwrap();
+    assert_eq!([status.features["preview"].used, status.features["render"].issued], [None, Some(16)]);
+    let dates = flexnet::parse_expiries(&LMSTAT_I.replace("31-dec", "31-feb")).unwrap();
+    assert_eq!(dates["waves"], [(None, Some(1))].into());
+}
+
+#[test]
+fn an_uncounted_pool_adds_no_seats_to_a_counted_one() {
+    let status = rlm::parse(&RLMSTAT.replace("preview", "render")).unwrap();
+    assert_eq!((status.features["render"].used, status.features["render"].issued), (Some(7), Some(16)));
+}
+
+#[test]
+fn the_host_is_found_whatever_follows_it() {
+    for names in [
+        "ci node7 node7.example.com 4711",
+        "ci node7 login1:8.0 Acme Logic Engine",
+        "ci node7 unknown Acme Logic Engine",
+        "ci node7",
+        "Build Account node7 NODE70.0",
+        "build account node7 /dev/tty",
+    ] {
+        let heading = "Users of a:  (Total of 10 licenses issued;  Total of 5 licenses in use)";
+        let text = format!("{heading}\n {names} (v1.0) (lic/27000 101), start Mon 3/1 8:05, 5 licenses, PID: 99");
+        assert_eq!(summary(&flexnet::parse(&text).unwrap()), [r#"a Some(5) of Some(10) {"node7": 5}"#], "{names}");
     }
 }
 
@@ -147,15 +183,35 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
     let checked = read("lmutil", lmutil, &format!("{FLEXNET}features = ['sim*']\nzone = 'Asia/Tokyo'")).await;
     assert_eq!(checked.state(), SourceState::Ok, "{}", checked.why);
     let report = json!(checked.report);
-    assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&json!(27), &json!(40)));
+    assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&json!(20), &json!(40)));
     assert_eq!(report["meters"].as_array().unwrap().len(), 1);
     assert!(report["licenses"][1]["expires"].as_str().unwrap().starts_with("2099-12-31T15:00:00"), "{report}");
     assert_eq!(report["holders"]["hosts"]["simulator"]["ci-2"], 2);
+    let holders = &report["survey"]["holders"]["simulator"];
+    assert_eq!(holders[6], json!({"state": "queued", "seats": 1, "name": "ci-4"}));
+    assert_eq!(holders[7], json!({"state": "reserved", "seats": 7, "name": "GROUP verification"}));
+    assert_eq!(
+        checked.report.without_survey().meters.unwrap()[0].used,
+        Some(27),
+        "older nodes get the heading's count"
+    );
     assert!(!["build", "Lab", "Guest", "Account"].iter().any(|user| report.to_string().contains(user)), "{report}");
 
     let without_dates = read("lmstat", r#"[ "$1" = -a ] && cat a"#, FLEXNET).await;
     assert_eq!(without_dates.state(), SourceState::Ok, "{}", without_dates.why);
-    assert!(without_dates.report.licenses.unwrap().iter().all(|license| license.kind == "expiry unknown"));
+    let dated = without_dates.report.licenses.unwrap().into_iter().filter(|license| license.kind != "expiry unknown");
+    assert_eq!(
+        Vec::from_iter(dated.map(|license| (license.label, license.amount))),
+        [("simulator".to_owned(), Some(40))]
+    );
+
+    let named = read("lmstat", "cat a", &format!("{FLEXNET}user_names = true")).await.report;
+    assert_eq!(named.survey.unwrap().holders["simulator"][4].user, "Lab Account");
+
+    // The file also has next year's line, which the server does not count yet.
+    let renewed = r#"[ "$1" = -a ] && exec cat a; head -1 i; for y in 8 9; do echo waves 1 1 acme 1-jan-209$y; done"#;
+    let licenses = read("lmstat", renewed, &format!("{FLEXNET}features = ['waves']")).await.report.licenses.unwrap();
+    assert_eq!(Vec::from_iter(licenses.iter().map(|license| &license.id)), ["waves 2099-01-01"]);
 
     let rlm =
         read("rlmutil", r#"[ "$*" = 'rlmstat -a -c 5053@a' ] && cat rlm"#, "kind = 'rlm'\nserver = '5053@a'").await;
@@ -177,15 +233,17 @@ async fn a_failed_program_reports_no_counts() {
         ("echo 'Error getting status: no route'", FLEXNET.to_owned(), SourceProblem::Unreachable),
         ("true", FLEXNET.to_owned(), SourceProblem::Unreadable),
         ("cat a", format!("{FLEXNET}features = ['typo']"), SourceProblem::Unreadable),
-        (down, FLEXNET.to_owned(), SourceProblem::Error),
-        (down, format!("{FLEXNET}features = ['simulator', 'of_other']"), SourceProblem::Error),
+        (down, format!("{FLEXNET}features = ['of_other']"), SourceProblem::Error),
         (valid, "kind = 'command'".to_owned(), SourceProblem::Error),
     ] {
         let Checked { report, why, .. } = read("lmutil", script, &settings).await;
         assert_eq!((report.problem, report.meters, report.holders), (Some(problem), None, None), "{script}: {why}");
     }
     let unaffected = read("lmutil", down, &format!("{FLEXNET}features = ['simulator']")).await;
-    assert_eq!(unaffected.report.problem, None);
+    assert_eq!(unaffected.report.without_survey().problem, None);
+
+    let partial = read("lmutil", down, FLEXNET).await.report;
+    assert_eq!((partial.problem, partial.without_survey().problem), (None, Some(SourceProblem::Error)));
 }
 
 #[tokio::test]

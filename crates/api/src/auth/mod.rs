@@ -20,7 +20,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use quartermaster_core::domain::account;
-use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, User, UserCommand};
+use quartermaster_core::domain::account::user::{Actor, Credential, NO_PASSWORD, Right, TokenKind, User, UserCommand};
 use quartermaster_core::domain::account::{derived, right, seat_token};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::job;
@@ -275,7 +275,8 @@ impl Access {
         if password.len() > password::MAX_PASSWORD_BYTES {
             return Ok(false);
         }
-        let hash = account.map(|account| account.password.clone()).filter(|hash| !hash.is_empty());
+        let hash =
+            account.map(|account| account.password.clone()).filter(|hash| !hash.is_empty() && hash != NO_PASSWORD);
         let Some(key) = self.password_cache.cache_key(user, hash.as_deref().unwrap_or_default(), password) else {
             return self.check(user, password, hash, None, origin).await;
         };

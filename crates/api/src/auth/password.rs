@@ -14,6 +14,9 @@ use super::AuthError;
 
 /// The prefix of passwords that the console generates. The console requires such a password to be changed at login.
 pub const ONE_TIME: &str = "one-time-";
+/// The prefix of the random passwords that the command line sends for accounts without one. Unlike a new field, this
+/// works with every version of the API.
+pub const DISCARDED: &str = "quartermaster-no-password-";
 /// Minimum password length in bytes.
 pub const MIN_PASSWORD_BYTES: usize = 8;
 /// Maximum password length in bytes, which bounds the cost of hashing.

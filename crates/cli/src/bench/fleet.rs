@@ -254,11 +254,12 @@ impl Run {
 impl Outcome {
     fn summary(&self) -> String {
         let Outcome { granted_seats, lost_seats, lost_places, reports, reported_bytes, resent_reports, .. } = self;
+        let watched: String = self.cpu_ms.iter().map(|ms| format!(", {ms} ms in a watched process")).collect();
         format!(
             "jobs: {granted_seats} seats granted, {lost_seats} seats lost, {lost_places} places lost\n\
              agents: {reports} reports of {reported_bytes} bytes in total, {resent_reports} sent again\n\
-             during the measurement: {} reports, CPU ms {:?} (generator {})\n",
-            self.measured_reports, self.cpu_ms, self.own_cpu_ms
+             during the measurement: {} reports, {} ms of CPU time in the generator{watched}\n",
+            self.measured_reports, self.own_cpu_ms
         )
     }
 }

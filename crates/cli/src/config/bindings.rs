@@ -30,8 +30,10 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
             let refusal = Refusal::FeatureBound { feature: new.feature.into(), seat_type: other.as_str().into() };
             return Err(refused(&["seats", name, "feature"])(refusal));
         }
-        let SeatType { source, feature, spare, .. } = wanted.clone();
-        let keys = SeatType { source, feature, spare, ..SeatType::default() };
+        let SeatType { source, feature, spare, mut server_reservations, .. } = wanted.clone();
+        server_reservations
+            .take_if(|names| names.is_empty() && before.is_none_or(|before| before.server_reservations.is_none()));
+        let keys = SeatType { source, feature, spare, server_reservations, ..SeatType::default() };
         steps.extend(Step::towards((Kind::Seats, name), (before, &keys), || Request::bind_seats(name, &new)));
     }
     Ok(steps)
@@ -51,8 +53,13 @@ fn merged(name: &str, before: Option<&SeatType>, wanted: &SeatType) -> Result<Op
     let source = wanted.source.clone().or_else(|| before?.source.clone());
     let feature = wanted.feature.clone().or_else(|| before?.feature.clone());
     match (source, feature, wanted.spare.or_else(|| before?.spare)) {
-        (Some(source), Some(feature), spare) => Ok(Some(NewSeatBinding { source, feature, spare: spare.unwrap_or(0) })),
-        (None, None, None) => Ok(None),
+        (Some(source), Some(feature), spare) => Ok(Some(NewSeatBinding {
+            source,
+            feature,
+            spare: spare.unwrap_or(0),
+            reservations: wanted.server_reservations.clone(),
+        })),
+        (None, None, None) if wanted.server_reservations.is_none() => Ok(None),
         _ => Err(fault(&["seats", name], "a binding needs both source and feature")),
     }
 }

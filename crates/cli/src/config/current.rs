@@ -86,7 +86,8 @@ impl Current {
             let one: types::SeatType = client.send(Request::get(["seats", &listed.product])).await?.read()?;
             let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
             let mut seat_type = one.rules.map_or_else(new_seat_type, seat_type);
-            if let Some(types::SeatBinding { source, feature, spare, .. }) = one.binding {
+            if let Some(types::SeatBinding { source, feature, spare, reservations, .. }) = one.binding {
+                seat_type.server_reservations = Some(reservations).filter(|names| !names.is_empty());
                 (seat_type.source, seat_type.feature, seat_type.spare) = (Some(source), Some(feature), Some(spare));
             }
             found.note(Kind::Seats, &one.product, one.etag);

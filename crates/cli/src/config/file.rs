@@ -95,6 +95,8 @@ pub(super) struct SeatType {
     pub(super) feature: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) spare: Option<u64>,
+    /// The reservations of the bound feature's server that jobs can use.
+    pub(super) server_reservations: Option<Vec<String>>,
     pub(super) allow: Option<Allowed>,
     pub(super) deny: Option<Names>,
     /// 0 for no limit.

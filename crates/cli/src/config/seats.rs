@@ -39,7 +39,14 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
 }
 
 fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType) -> Vec<Step> {
-    let rules = SeatType { reserve: None, source: None, feature: None, spare: None, ..wanted.clone() };
+    let rules = SeatType {
+        reserve: None,
+        source: None,
+        feature: None,
+        spare: None,
+        server_reservations: None,
+        ..wanted.clone()
+    };
     let mut steps =
         Vec::from_iter(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
     if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use quartermaster_api::fields::pointer;
-use quartermaster_client::types::{NewSeatBinding, Source};
+use quartermaster_client::types::{Holding, NewSeatBinding, Page, Source, SourceHolder};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::seat::binding::UNIT;
 use serde_json::Value;
@@ -23,7 +23,7 @@ const COLUMNS: [Field; 3] = [
     ("STALE", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
 ];
 
-const FIELDS: [Field; 7] = [
+const FIELDS: [Field; 11] = [
     ("Source", pointer!(SeatType.binding, SeatBinding.source), Kind::Plain),
     ("Feature", pointer!(SeatType.binding, SeatBinding.feature), Kind::Plain),
     ("Spare", pointer!(SeatType.binding, SeatBinding.spare), Kind::Plain),
@@ -31,6 +31,10 @@ const FIELDS: [Field; 7] = [
     ("Unmatched", pointer!(SeatType.binding, SeatBinding.unmatched), Kind::Plain),
     ("Reading age", pointer!(SeatType.binding, SeatBinding.age_ms), Kind::Wait),
     ("Stale", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
+    ("Reserved for others", pointer!(SeatType.binding, SeatBinding.reserved), Kind::Plain),
+    ("Queued at server", pointer!(SeatType.binding, SeatBinding.queued), Kind::Plain),
+    ("Withheld", pointer!(SeatType.binding, SeatBinding.withheld), Kind::Plain),
+    ("Uses reservations", pointer!(SeatType.binding, SeatBinding.reservations), Kind::Plain),
 ];
 
 #[derive(Debug, Args)]
@@ -47,24 +51,47 @@ pub(crate) struct Bind {
     /// Number of seats to leave free for users who check out between two readings
     #[arg(long, value_name = "N", default_value_t = 0)]
     spare: u64,
+    /// Reservation of the server that all jobs can use, as `source holders` lists it (repeatable); '' removes them
+    #[arg(long = "reservation", value_name = "NAME")]
+    reservations: Option<Vec<String>>,
 }
 
 impl Bind {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let Bind { name, source, feature, spare } = self;
-        let binding = NewSeatBinding { source, feature, spare };
+        let Bind { name, source, feature, spare, mut reservations } = self;
+        reservations.iter_mut().for_each(|names| names.retain(|name| !name.is_empty()));
+        let binding = NewSeatBinding { source, feature, spare, reservations };
         let client = context.client.connect()?;
         let seat_type = client.send(Request::bind_seats(&name, &binding)).await?.json()?;
         if let Some(why) = obstacle(&client, &binding).await {
             print::say(&format!("warning: no seats can be granted yet: {why}"));
         }
+        warn_of_unknown_reservations(&client, &binding).await;
         show(context, &seat_type)
+    }
+}
+
+async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding) {
+    let Some(names) = &binding.reservations else { return };
+    let request = Request::get(["source-holders"]).query("source", &binding.source).query("feature", &binding.feature);
+    let Ok(page) = client.send(request.query("all", true)).await.and_then(|reply| reply.read::<Page<SourceHolder>>())
+    else {
+        return;
+    };
+    for name in names {
+        if !page
+            .items
+            .iter()
+            .any(|one| one.holder.state == Holding::Reserved && one.holder.name.eq_ignore_ascii_case(name))
+        {
+            print::say(&format!("warning: the server lists no idle reservation {name:?}; see `source holders`"));
+        }
     }
 }
 
 /// Returns the reason why a binding cannot grant seats, if there is one and the caller may view the source.
 pub(crate) async fn obstacle(client: &Client, binding: &NewSeatBinding) -> Option<String> {
-    let NewSeatBinding { source, feature, spare } = binding;
+    let NewSeatBinding { source, feature, spare, .. } = binding;
     let found: Source = match client.send(Request::get(["sources", source])).await {
         Err(ClientError::Refused { status: 404, .. }) => return Some(format!("no agent has read source {source}")),
         reply => reply.ok()?.read().ok()?,

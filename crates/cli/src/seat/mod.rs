@@ -216,16 +216,17 @@ const SESSION: [Field; 12] = [
     ("Waited", pointer!(Seat.waited_ms), Kind::Wait),
 ];
 
-const QUEUE: [Field; 6] = [
+const QUEUE: [Field; 7] = [
     ("POSITION", pointer!(Seat.position), Kind::Plain),
     ("SEAT", pointer!(Seat.seat), Kind::Plain),
     ("USER", pointer!(Seat.user), Kind::Plain),
     ("CLIENT", pointer!(Seat.client), Kind::Plain),
     ("SINCE", pointer!(Seat.since), Kind::ExactTime),
     ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
+    ("WORKERS", pointer!(Seat.workers), Kind::Plain),
 ];
 
-const DAYS: [Field; 10] = [
+const DAYS: [Field; 11] = [
     ("DAY", pointer!(SeatDay.day), Kind::Plain),
     ("SEATS", pointer!(SeatDay.count), Kind::Plain),
     ("PEAK", pointer!(SeatDay.peak_used), Kind::Plain),
@@ -236,6 +237,7 @@ const DAYS: [Field; 10] = [
     ("NO SEAT", pointer!(SeatDay.denied; "no_seats"), Kind::Plain),
     ("LEASES EXPIRED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
     ("WAITED", pointer!(SeatDay.waited_ms), Kind::Wait),
+    ("PEAK BOUND SEATS", pointer!(SeatDay.peak_seats), Kind::Plain),
 ];
 
 impl SeatCommand {

@@ -106,6 +106,9 @@ pub(super) fn failure(error: SeatError) -> Failure {
     };
     let hint = match error.refusal() {
         Some(Refusal::NoSeatLeft { .. }) => "use --wait 10m to wait in the queue, or ask a holder to return a seat",
+        Some(Refusal::NoWorkersLeft { asked, workers, .. }) if asked > workers => {
+            "request fewer, because the type does not have that many; `seat run base hpc=28` sets an amount for each type"
+        }
         Some(Refusal::NoWorkersLeft { .. }) => {
             "request fewer workers, omit --refuse, or use --wait 10m to wait in the queue"
         }

@@ -28,6 +28,8 @@ pub struct Request {
     pub(crate) key: Option<String>,
     /// The header of a conditional write.
     pub(crate) condition: Option<(HeaderName, String)>,
+    /// How the job of a returned seat has ended.
+    pub(crate) job_end: Option<&'static str>,
     pub(crate) accept: Option<&'static str>,
     pub(crate) long_poll: Duration,
     /// True if the caller streams the body of a successful response.
@@ -61,6 +63,7 @@ impl Request {
             body: None,
             key: None,
             condition: None,
+            job_end: None,
             accept: None,
             long_poll: Duration::ZERO,
             is_download: false,

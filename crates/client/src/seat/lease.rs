@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::checkout::{self, CLEANUP_TIMEOUT, FOREVER, Granted};
-use super::{Loss, LossReason, SeatError, SeatRequest, is_unserved};
+use super::{JobEnd, Loss, LossReason, SeatError, SeatRequest, is_unserved};
 use crate::types::{BeatRequest, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Credential, Expected, ProofError, Reply, Request, Secret, Verified};
 
@@ -97,7 +97,7 @@ impl Lease {
             () = cancel => Err(SeatError::Cancelled),
         };
         if begun.is_err() {
-            drop(timeout(CLEANUP_TIMEOUT, lease.release()).await);
+            drop(timeout(CLEANUP_TIMEOUT, lease.release(None)).await);
         }
         begun.map(|()| lease)
     }
@@ -249,13 +249,16 @@ impl Lease {
     }
 
     /// Releases the seat. Retries until the client's timeout, even while no node accepts connections.
-    pub(super) async fn release(&self) -> Result<(), ClientError> {
+    pub(super) async fn release(&self, end: Option<JobEnd>) -> Result<(), ClientError> {
+        let mut request = Request::return_session(self.seat.seat);
+        request.job_end = end.map(|end| if end == JobEnd::Succeeded { "succeeded" } else { "refused" });
+
         let timeout = self.user.inner.timeout.min(if self.is_lost { CLEANUP_TIMEOUT } else { FOREVER });
         let deadline = Instant::now() + timeout;
         let both = [&self.holder, &self.user];
         let mut clients = both.as_slice();
         while let [client, others @ ..] = clients {
-            match client.with_timeout(timeout).return_session(self.seat.seat).await {
+            match client.with_timeout(timeout).send(request.clone()).await {
                 Err(ClientError::NoNode { .. }) if Instant::now() < deadline => sleep(PAUSE).await,
                 Err(ClientError::Refused { status: 401, .. }) if !self.is_lost => clients = others,
                 Err(error) if !has_ended(&error) => return Err(error),

@@ -159,12 +159,22 @@ impl fmt::Display for Loss {
 
 impl std::error::Error for Loss {}
 
+/// The way in which the job of a bound seat has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum JobEnd {
+    /// The job had its seats, so the next one can get them at once.
+    Succeeded,
+    /// The license server had no seat. The next request with the same user and client name gets this job's place.
+    Refused,
+}
+
 /// A held seat. A background task renews it with the seat's own token, and releases it when this value is dropped.
 /// Call [`Seat::release`] before the program exits, to wait until that is done.
 #[derive(Debug)]
 pub struct Seat {
     status: watch::Receiver<Status>,
-    stop: oneshot::Sender<()>,
+    stop: oneshot::Sender<Option<JobEnd>>,
     task: JoinHandle<Result<(), ClientError>>,
 }
 
@@ -222,7 +232,16 @@ impl Seat {
     /// # Errors
     /// Fails if no node is reachable. The seat then expires with its lease.
     pub async fn release(self) -> Result<(), ClientError> {
-        drop(self.stop);
+        self.release_after(None).await
+    }
+
+    /// Like [`Seat::release`], and says how the job has ended, if that is known. This matters only for a seat type that is
+    /// bound to another license server.
+    ///
+    /// # Errors
+    /// See [`Seat::release`].
+    pub async fn release_after(self, end: Option<JobEnd>) -> Result<(), ClientError> {
+        let _has_ended = self.stop.send(end);
         self.task.await.unwrap_or_else(|error| Err(ClientError::Config(error.to_string())))
     }
 
@@ -286,11 +305,11 @@ impl Client {
                 // The work may continue for a moment, so do not release a seat that may still be held.
                 std::future::pending::<()>().await;
             };
-            tokio::select! {
-                () = keep => {}
-                _ = stopped => {}
-            }
-            lease.release().await
+            let end = tokio::select! {
+                () = keep => None,
+                end = stopped => end.ok().flatten(),
+            };
+            lease.release(end).await
         });
         Ok(Seat { status, stop, task })
     }

@@ -283,6 +283,12 @@ const SOURCE: Field = field("source", "Source", Kind::Name, "A source of kind fl
 const FEATURE: Field = field("feature", "Feature", Kind::Name, "One of the source's meters.");
 const SPARE: Field =
     field("spare", "Spare seats", Kind::Number, "Left free for users who check out between two readings.");
+const RESERVATIONS: Field = field(
+    "reservations",
+    "Usable reservations",
+    Kind::Names,
+    "Those of the server that all jobs can use, such as GROUP ci.",
+);
 
 const SEATS: &[Action] = &[
     Action {
@@ -326,13 +332,19 @@ const SEATS: &[Action] = &[
     },
     Action {
         subject: Subject::New("seats"),
-        fields: &[field("type", "Seat type", Kind::Name, "The name that jobs will use."), SOURCE, FEATURE, SPARE],
+        fields: &[
+            field("type", "Seat type", Kind::Name, "The name that jobs will use."),
+            SOURCE,
+            FEATURE,
+            SPARE,
+            RESERVATIONS,
+        ],
         effect: "Jobs wait in the queue until the other license server has a free seat.",
         ..action("bind-seats", "Bind seat type", "Bind a seat type", "bindSeats")
     },
     Action {
         subject: Subject::SeatBinding,
-        fields: &[SOURCE, FEATURE, SPARE],
+        fields: &[SOURCE, FEATURE, SPARE, RESERVATIONS],
         effect: "Seats that are already held are not affected.",
         then: Then::Page("seat-type"),
         ..action("rebind-seats", "Change binding", "Change binding", "bindSeats")

@@ -62,6 +62,11 @@ impl<'a> Draft<'a> {
     pub(super) async fn open(visit: &'a Visit) -> Result<Draft<'a>> {
         let mut draft = Draft::new(visit, Values::default()).await?;
         draft.rebase();
+        if draft.action.id == "bind-seats" {
+            for name in ["source", "feature"] {
+                draft.values.set(name, visit.param(name));
+            }
+        }
         Ok(draft)
     }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod attention;
 mod cluster;
+mod features;
 mod journal;
 pub(super) mod licenses;
 mod people;
@@ -67,6 +68,7 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
         "seats" => seats::screen(visit).boxed(),
         "seat-type" => seats::seat_type(visit).boxed(),
         "sources" => sources::screen(visit).boxed(),
+        "feature" => features::page(visit).boxed(),
         "source" => sources::source(visit).boxed(),
         "statement" => statement::screen(visit).boxed(),
         "renewals" => renewals::screen(visit).boxed(),

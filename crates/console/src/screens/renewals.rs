@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use quartermaster_types::api::{
-    ExpiringLicense, ExpiryLoss, Renewals, SeatDemand, SeatLevel, VolumeDemand, hours_text, percent_text,
+    ExpiringContract, ExpiringLicense, ExpiryLoss, Renewals, SeatDemand, SeatLevel, VolumeDemand, hours_text,
+    percent_text,
 };
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
@@ -31,16 +32,36 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         }
     };
     let Renewals { from, to, within_days, .. } = renewals;
+    let separate = renewals.separate_licenses();
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
         .links([period_form::csv_link(visit, "export/renewals.csv")])
         .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
         .section(period_form::picker(visit, Some((from, to)), inputs(&within_days.to_string())))
-        .section(licenses(visit, &renewals.licenses))
+        .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))
+        .section((!renewals.contracts.is_empty()).then(|| contracts(visit, &renewals.contracts)))
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));
     page = renewals.seat_types.iter().take(MAX_SEAT_TYPES).map(seats).fold(page, Page::section);
     let more = period_form::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+fn contracts(visit: &Visit, all: &[ExpiringContract]) -> Section {
+    let row = |one: &ExpiringContract| {
+        let waited = one.waited_ms.map(|ms| quartermaster_types::duration::rough(ms / 1_000));
+        vec![
+            visit.named("source", &one.source),
+            visit.clock.end(Some(one.expires)),
+            Cell::number(one.features),
+            Cell::number(one.reduced),
+            Cell::figure(waited.unwrap_or_default()),
+            Cell::text(one.shortfalls()),
+        ]
+    };
+    let heads = ["Source", "Expires", "Features", "Lose seats", "Jobs waited", "Short without renewal"];
+    Section::new("Expiring contracts")
+        .block(Block::Table(Table::new(&heads, all.iter().take(MAX_ROWS).map(row))))
+        .blocks(period_form::truncation(all.len(), MAX_ROWS, "contracts"))
 }
 
 fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {

@@ -6,6 +6,7 @@ use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, Seat
 use quartermaster_types::duration;
 use serde_json::json;
 
+use super::features;
 use super::period::{self, Period};
 use super::{journal, usage};
 use crate::api::Result;
@@ -38,10 +39,12 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     let page = visit.page("seat-type").with("name", &seats.product);
     let count = |count, state: SeatState| Cell::number(count).link(page.clone().with("sessions.state", state));
     let binding = seats.binding.as_ref();
-    let outside = binding.and_then(|binding| binding.outside).map(|seats| format!("and {} outside", grouped(seats)));
+    let outside = binding.and_then(|binding| binding.outside);
+    let parts = outside.map(|outside| format!("{} by jobs and {} outside", grouped(seats.used), grouped(outside)));
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
-        Cell::share(seats.used, seats.count).note(outside.unwrap_or_default()),
+        Cell::share(seats.used + outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used)), seats.count)
+            .note(parts.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
         Cell::number(seats.free).note(binding.map(reading).unwrap_or_default()),
         Cell::number(seats.kept),
@@ -64,9 +67,19 @@ fn binding_section(visit: &Visit, binding: &SeatBinding) -> Section {
         if visit.may(Right::View) { visit.named("source", &binding.source) } else { Cell::text(&binding.source) };
     Section::new("Binding").block(Block::facts([
         ("Source", source),
-        ("Feature", Cell::text(&binding.feature)),
+        (
+            "Feature",
+            if visit.may(Right::View) {
+                features::link(visit, &binding.source, &binding.feature)
+            } else {
+                Cell::text(&binding.feature)
+            },
+        ),
         ("Spare seats", Cell::number(binding.spare)),
         ("In use outside the queue", seats(binding.outside)),
+        ("Of those, reserved for others", Cell::number(binding.reserved)),
+        ("Of those, queued at the server", Cell::number(binding.queued)),
+        ("Withheld until the next reading", Cell::number(binding.withheld)),
         ("Held but not listed by the server", seats(binding.unmatched)),
         ("Last reading", binding.read_at.map_or_else(|| Cell::text("none"), |time| visit.clock.relative(time))),
     ]))
@@ -93,6 +106,10 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Warning, "No seats are granted.").more(why)
     });
     let binding_actions: &[&str] = if binding.is_some() { &["rebind-seats", "unbind-seats"] } else { &[] };
+    let holders = match binding.filter(|binding| !binding.stale && visit.may(Right::View)) {
+        Some(binding) => Some(features::holders(visit, &binding.source, &binding.feature).await),
+        None => None,
+    };
     Ok(Page::new("seats", name)
         .notice(paused)
         .lead(&seats.description)
@@ -102,6 +119,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
         .section(binding.map(|binding| binding_section(visit, binding)))
         .section(sessions(visit, name).await)
+        .section(holders)
         .section(peaks)
         .section(denials)
         .section(refusals(visit, name).await)
@@ -118,8 +136,11 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
         let bars = usage::daily_bars(from, to, |date| days.iter().find(|day| day.day == date).map(values));
         Section::new(title).block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
     };
-    let mut peaks = chart("Peak by day", "Peak", |day| (vec![day.peak_used], Some(day.count)));
-    peaks.note = match days.iter().filter(|day| day.peak_used > 0).max_by_key(|day| day.peak_used) {
+    let mut peaks = chart("Peak by day", "Peak", |day| (vec![peak(day)], Some(day.count)));
+    peaks.note = match days.iter().filter(|day| day.peak_used > 0).max_by_key(|day| peak(day)) {
+        Some(day) if day.peak_seats.is_some() => {
+            format!("jobs held at most {} of {}", grouped(peak(day)), grouped(day.count))
+        }
         Some(day) => format!("at most {} of {}", grouped(day.peak_used), grouped(day.count)),
         None => "no seat was used".to_owned(),
     };
@@ -130,6 +151,10 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
     Ok((peaks.presets(period::presets(visit)).blocks(none), denials))
 }
 
+fn peak(day: &SeatDay) -> u64 {
+    day.peak_seats.unwrap_or(day.peak_used)
+}
+
 /// Lists the holders and the queue of one seat type, or of all types if `seat_type` is empty.
 async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let list = List {
@@ -137,7 +162,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         name: "sessions",
         only: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
-        heads: &["User", "Type", "State", "Held for", "Client", "Last heartbeat", "Lease ends", "Actions"],
+        heads: &["User", "Type", "Workers", "State", "Held for", "Client", "Last heartbeat", "Lease ends", "Actions"],
         empty: if visit.may(Right::View) {
             "No seats are held or queued."
         } else {
@@ -162,6 +187,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         vec![
             Cell::text(&seat.user),
             visit.named("seat-type", &seat.product),
+            Cell::number(seat.workers),
             state,
             seat.held_ms.map_or(Cell::text(""), |ms| Cell::span(ms, seat.since)),
             Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),

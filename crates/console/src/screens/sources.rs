@@ -1,12 +1,13 @@
 //! The Sources screen: the licenses of other license servers, with their usage and expiry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{
     self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, WatchedLicense,
     amount_text,
 };
 
+use super::features;
 use super::period::{self, Period};
 use crate::api::Result;
 use crate::list::{List, SEARCH};
@@ -46,7 +47,12 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         vec![visit.named("source", &source.name), product, state(source), visit.clock.relative(source.read_at)]
     });
     let lead = "Licenses and usage reported by other license servers. They grant no entitlements in this cluster.";
-    Ok(Page::new("sources", "Sources").lead(lead).section(licenses.await).section(sources.await))
+    let page = Page::new("sources", "Sources").lead(lead);
+    Ok(match features::list(visit, "").await {
+        // Below the long lists, a failing server would not be seen.
+        Some(features) => page.section(sources.await).section(features).section(licenses.await),
+        None => page.section(licenses.await).section(sources.await),
+    })
 }
 
 pub(super) async fn source(visit: &Visit) -> Result<Page> {
@@ -59,7 +65,18 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
     ];
     let warnings = verdict.warnings.iter().map(|one| ("Warnings", Cell::text(one.to_string()).note(&one.meter)));
     let facts = Block::facts(facts.into_iter().chain(warnings));
-    let licenses = source.licenses.iter().map(|one| vec![label(one), gives(one), expiry(visit, one)]);
+    let page = Page::new("sources", &source.name)
+        .links(visit.history(&source.name))
+        .links(visit.actions(&["forget-source"], &source.name))
+        .section(Section::new("Source").half().block(facts));
+    if source.kind.has_features() {
+        let features = features::list(visit, &source.name).await;
+        return Ok(page
+            .section(contracts(visit, &source.licenses))
+            .section(messages(&verdict.messages))
+            .section(features));
+    }
+
     let meters = source.meters.iter().map(|one| {
         let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
         let name = if verdict.estimated.contains(&one.name) { name.note("estimate") } else { name };
@@ -72,16 +89,26 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         Some(meter) => Some(history(visit, &source.name, meter).await?),
         None => None,
     };
-    Ok(Page::new("sources", &source.name)
-        .links(visit.history(&source.name))
-        .links(visit.actions(&["forget-source"], &source.name))
-        .section(Section::new("Source").half().block(facts))
-        .section(
-            Section::new("Licenses").half().block(Table::new(&["License", "Grants", "Expires"], licenses).or("None.")),
-        )
+    Ok(page
+        .section(licenses(visit, &source.licenses))
         .section(messages(&verdict.messages))
         .section(history)
         .section(Section::new("Meters").block(Table::new(&["Meter", "In use", "Read"], meters).or("None."))))
+}
+
+pub(super) fn licenses<'a>(visit: &Visit, all: impl IntoIterator<Item = &'a SourceLicense>) -> Section {
+    let rows = all.into_iter().map(|one| vec![label(one), gives(one), expiry(visit, one)]);
+    Section::new("Licenses").half().block(Table::new(&["License", "Grants", "Expires"], rows).or("None."))
+}
+
+/// Counts the features of each expiry date.
+fn contracts(visit: &Visit, licenses: &[SourceLicense]) -> Section {
+    let mut by_date = BTreeMap::new();
+    for license in licenses {
+        by_date.entry((license.expires.is_none(), license.expires, &license.kind)).or_insert((license, 0)).1 += 1;
+    }
+    let rows = by_date.into_values().map(|(first, count)| vec![expiry(visit, first), Cell::number(count)]);
+    Section::new("Contracts").half().block(Table::new(&["Expires", "Features"], rows).or("None."))
 }
 
 fn messages(messages: &[SourceMessage]) -> Option<Section> {
@@ -98,7 +125,7 @@ fn messages(messages: &[SourceMessage]) -> Option<Section> {
 }
 
 /// Charts a meter's daily values. Days without a reading are omitted.
-async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
+pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
     let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
     let Period { from, to } = Period::of(visit);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
@@ -135,7 +162,7 @@ fn gives(license: &SourceLicense) -> Cell {
     Cell::text(format!("{}{daily}", amount_text(amount, &license.unit))).amount(amount)
 }
 
-fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {
+pub(super) fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {
     match (used, limit) {
         (None, _) => Cell::text("unknown"),
         (Some(used), None) => Cell::text(amount_text(used, unit)),

@@ -33,6 +33,7 @@ use super::pool::PoolUid;
 use super::replies::{KeyReply, Replies};
 use super::rules::Rules;
 use super::seat::binding::BoundType;
+use super::seat::evidence;
 use super::seat::history::SeatDay;
 use super::seat::outage::Outage;
 use super::seat::rules::{Principal, SeatRules};
@@ -43,6 +44,7 @@ use super::slave::Slave;
 use super::slave::pattern::Patterns;
 use super::slave::table::Slaves;
 use super::source::Source;
+use super::source_survey::LastSurvey;
 use super::source_verdict::Verdict;
 use super::state::State;
 use super::time::{Day, Moment};
@@ -142,6 +144,10 @@ enum Chunk {
     Gates(Vec<gate::Entry>),
     /// Job logins, and the sources of seat tokens (since rules version 9).
     Derived(Vec<derived::Entry>),
+    /// The evidence about bound seat types (since rules version 9).
+    Evidence(Vec<evidence::Entry>),
+    /// The last survey of a source (since rules version 9).
+    Survey(Name, Arc<LastSurvey>),
 }
 
 /// Seat data without the large collections.
@@ -250,15 +256,24 @@ fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let covers = chunked(seats.covers.entries(), |part| Chunk::Covers(part.collect()));
     let bound = chunked(seats.bindings.types.clone().into_iter(), |part| Chunk::BoundTypes(part.collect()));
     let unbound = chunked(seats.bindings.former.iter(), |part| Chunk::UnboundTypes(part.cloned().collect()));
-    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers).chain(bound).chain(unbound)
+    let evidence = chunked(seats.evidence.entries(), |part| Chunk::Evidence(part.collect()));
+    proofs
+        .chain(seats.outages.last.map(Chunk::Outage))
+        .chain(silent)
+        .chain(covers)
+        .chain(bound)
+        .chain(unbound)
+        .chain(evidence)
 }
 
-/// Returns the chunks for sources and their verdicts. There are no verdicts before rules version 8.
+/// Returns the chunks for sources. There are no verdicts before rules version 8, and no surveys before version 9.
 fn source_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     state.sources.iter().flat_map(|(name, source)| {
         let has_verdict = *source.verdict != Verdict::default();
         let verdict = has_verdict.then(|| Chunk::SourceVerdict(name.clone(), Arc::clone(&source.verdict)));
-        std::iter::once(Chunk::Source(name.clone(), Arc::clone(source))).chain(verdict)
+        let has_survey = *source.survey != LastSurvey::default();
+        let survey = has_survey.then(|| Chunk::Survey(name.clone(), Arc::clone(&source.survey)));
+        std::iter::once(Chunk::Source(name.clone(), Arc::clone(source))).chain(verdict).chain(survey)
     })
 }
 
@@ -382,6 +397,7 @@ impl Loader {
 }
 
 /// Loads a chunk's entries, and rebuilds the indexes derived from them.
+#[expect(clippy::too_many_lines, reason = "one arm for each kind of chunk")]
 fn load(state: &mut State, chunk: Chunk) {
     match chunk {
         Chunk::Frame(_) | Chunk::End => {}
@@ -418,6 +434,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
         Chunk::Oidc(events) => events.iter().for_each(|event| state.accounts.oidc.apply(event)),
+        Chunk::Survey(name, survey) => Arc::make_mut(state.sources.entry(name).or_default()).survey = survey,
         Chunk::Derived(entries) => entries.into_iter().for_each(|entry| state.accounts.derived.load(entry)),
         Chunk::FairUse(entries) => entries.into_iter().for_each(|entry| state.fair_use.load(entry)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
@@ -450,6 +467,7 @@ fn load(state: &mut State, chunk: Chunk) {
         | Chunk::SeatQueue(_)
         | Chunk::SeatDays(_)
         | Chunk::BoundTypes(_)
+        | Chunk::Evidence(_)
         | Chunk::UnboundTypes(_) => load_seats(Arc::make_mut(&mut state.seats), chunk),
     }
 }
@@ -476,6 +494,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         }
         Chunk::BoundTypes(types) => types.into_iter().for_each(|(name, bound)| seats.bindings.insert(&name, bound)),
         Chunk::UnboundTypes(names) => seats.bindings.former.extend(names),
+        Chunk::Evidence(entries) => entries.into_iter().for_each(|entry| seats.evidence.load(entry)),
         Chunk::Frame(_)
         | Chunk::End
         | Chunk::Slaves(_)
@@ -517,6 +536,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::UserSources(_)
         | Chunk::Oidc(_)
         | Chunk::Derived(_)
+        | Chunk::Survey(..)
         | Chunk::Silent(_) => {}
     }
 }

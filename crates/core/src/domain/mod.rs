@@ -35,6 +35,8 @@ pub mod rules;
 pub mod seat;
 pub mod slave;
 pub mod source;
+pub mod source_amendment;
+pub mod source_survey;
 pub mod source_verdict;
 pub mod state;
 pub mod time;

@@ -167,5 +167,10 @@ predicates! {
         guards_accounts,
         /// New user names cannot contain invisible characters.
         refuses_invisible_names,
+        /// Sessions of bound types have a weight, and their seats are granted again only on evidence that they are free.
+        needs_seat_evidence,
+        /// Readings of status programs are stored as changes and include the holders. Sources can be larger, and their
+        /// history ends only by age.
+        has_surveys,
     }
 }

@@ -14,16 +14,23 @@ use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range,
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::seat::binding::{self, Holders};
+use super::source_amendment::Amendment;
+use super::source_survey::{self, LastSurvey, Survey, SurveyChanges};
 use super::source_verdict::Verdict;
 use super::state::State;
 use super::time::{Day, Moment};
 
 /// Maximum number of sources.
 pub const MAX_SOURCES: usize = 2_000;
-/// Maximum number of meters of one source, and of licenses.
-pub const MAX_ITEMS_PER_SOURCE: usize = 1_000;
-/// Maximum number of meters and licenses of all sources together.
-pub const MAX_SOURCE_ITEMS: usize = 20_000;
+/// Maximum number of meters of one source.
+pub const MAX_METERS_PER_SOURCE: usize = 5_000;
+/// Maximum number of licenses of one source. A feature has one for each of its expiry dates.
+pub const MAX_LICENSES_PER_SOURCE: usize = 20_000;
+const MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9: usize = 1_000;
+/// Maximum number of meters, former meters and licenses of all sources together.
+pub const MAX_SOURCE_ITEMS: usize = 100_000;
+/// Like [`MAX_SOURCE_ITEMS`], without former meters.
+pub const MAX_SOURCE_ITEMS_BEFORE_RULES_9: usize = 20_000;
 /// Since rules version 8, bound accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
 /// that an unbound account cannot take all of the capacity.
 const BOUND_FACTOR: usize = 2;
@@ -33,7 +40,7 @@ pub const MAX_METER_DAYS: u32 = 400;
 pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
 /// Maximum difference between a source's date and the cluster's. Time zones span 26 hours.
 const MAX_ZONE_DAYS: u32 = 2;
-/// Maximum number of removed meters whose history is kept.
+/// Maximum number of removed meters whose history is kept, before rules version 9.
 const MAX_FORMER_METERS: usize = 20;
 
 /// A command about a source. Only since rules version 7.
@@ -59,6 +66,10 @@ pub enum SourceCommand {
         verdict: Option<Arc<Verdict>>,
         holders: Box<Holders>,
     },
+    /// Replaces the description, and records only the difference. Only since rules version 9.
+    Amend { source: Name, description: Arc<Description> },
+    /// Reports a successful run of a status program. Only since rules version 9.
+    Survey { source: Name, reading: Reading, verdict: Option<Arc<Verdict>>, survey: Box<Survey> },
 }
 
 /// An event about a source.
@@ -72,6 +83,10 @@ pub enum SourceEvent {
     Forgotten { source: Name },
     /// The source's verdict changed.
     Assessed { source: Name, verdict: Arc<Verdict> },
+    /// Like `Described`, with only the changes.
+    Amended { source: Name, amendment: Box<Amendment> },
+    /// Like `Read`, with only the changes.
+    Surveyed { source: Name, changes: Box<SurveyChanges> },
 }
 
 /// The licenses and limits of a source, which rarely change.
@@ -138,6 +153,9 @@ pub struct Source {
     /// The server's own assessment. Checkpoints store it in a separate chunk.
     #[serde(skip)]
     pub verdict: Arc<Verdict>,
+    /// The last run of a status program. Checkpoints store it in a separate chunk.
+    #[serde(skip)]
+    pub survey: Arc<LastSurvey>,
 }
 
 /// The values of a meter.
@@ -165,10 +183,12 @@ impl SourceCommand {
         match self {
             SourceCommand::Report { description: Some(_), .. }
             | SourceCommand::Assess { description: Some(_), .. }
-            | SourceCommand::Count { description: Some(_), .. } => CommandKind::DescribeSource,
-            SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. } => {
-                CommandKind::ReadSource
-            }
+            | SourceCommand::Count { description: Some(_), .. }
+            | SourceCommand::Amend { .. } => CommandKind::DescribeSource,
+            SourceCommand::Report { .. }
+            | SourceCommand::Assess { .. }
+            | SourceCommand::Count { .. }
+            | SourceCommand::Survey { .. } => CommandKind::ReadSource,
             SourceCommand::Forget { .. } => CommandKind::ForgetSource,
         }
     }
@@ -179,6 +199,8 @@ impl SourceCommand {
         let (SourceCommand::Report { source, .. }
         | SourceCommand::Assess { source, .. }
         | SourceCommand::Count { source, .. }
+        | SourceCommand::Amend { source, .. }
+        | SourceCommand::Survey { source, .. }
         | SourceCommand::Forget { source }) = self;
         source
     }
@@ -191,6 +213,8 @@ impl SourceEvent {
         let (SourceEvent::Described { source, .. }
         | SourceEvent::Read { source, .. }
         | SourceEvent::Assessed { source, .. }
+        | SourceEvent::Amended { source, .. }
+        | SourceEvent::Surveyed { source, .. }
         | SourceEvent::Forgotten { source }) = self;
         source
     }
@@ -199,15 +223,12 @@ impl SourceEvent {
 pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
     let source = command.source().clone();
     let exists = state.sources.contains_key(command.source());
-    let (SourceCommand::Report { description, reading, .. }
-    | SourceCommand::Assess { description, reading, .. }
-    | SourceCommand::Count { description, reading, .. }) = command
-    else {
+    if let SourceCommand::Forget { .. } = command {
         if !exists {
             return Err(Refusal::NoSuchSource { source: shortened(&source) });
         }
         return Ok(vec![Event::Source(SourceEvent::Forgotten { source })]);
-    };
+    }
     if own_source(state, &actor.user).is_some_and(|own| *own != source) {
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
@@ -216,18 +237,44 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
     if !exists {
         check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
+    let max_items = factor * if state.rules.has_surveys() { MAX_SOURCE_ITEMS } else { MAX_SOURCE_ITEMS_BEFORE_RULES_9 };
+
+    let (description, reading) = match command {
+        SourceCommand::Report { description, reading, .. }
+        | SourceCommand::Assess { description, reading, .. }
+        | SourceCommand::Count { description, reading, .. } => (description, reading),
+        SourceCommand::Survey { reading, .. } if state.rules.has_surveys() => (&None, reading),
+        SourceCommand::Amend { description, .. } if state.rules.has_surveys() => {
+            return amend(state, source, description, max_items);
+        }
+        SourceCommand::Survey { .. } | SourceCommand::Amend { .. } | SourceCommand::Forget { .. } => {
+            return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        }
+    };
     check_reading(state, reading)?;
+
     let mut events = Vec::new();
     if let Some(description) = description.clone() {
-        check_description(state, &source, &description, factor * MAX_SOURCE_ITEMS)?;
+        check_description(state, &source, &description, max_items)?;
         events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
     }
-    if let SourceCommand::Assess { verdict, .. } | SourceCommand::Count { verdict: Some(verdict), .. } = command
+    if let SourceCommand::Assess { verdict, .. }
+    | SourceCommand::Count { verdict: Some(verdict), .. }
+    | SourceCommand::Survey { verdict: Some(verdict), .. } = command
         && state.rules.has_source_verdicts()
     {
         verdict.check()?;
         events.push(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) }));
     }
+    if let SourceCommand::Survey { survey, .. } = command {
+        survey.check()?;
+        if survey.is_outdated(state, &source) {
+            return Ok(Vec::new());
+        }
+        events.extend(source_survey::decide(state, &source, reading, survey));
+        return Ok(events);
+    }
+
     events.push(Event::Source(SourceEvent::Read { source: source.clone(), reading: reading.clone() }));
     if let SourceCommand::Count { holders, .. } = command
         && state.rules.has_seat_bindings()
@@ -239,6 +286,22 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
     Ok(events)
 }
 
+fn amend(state: &State, source: Name, description: &Arc<Description>, max_items: usize) -> Result<Vec<Event>, Refusal> {
+    check_description(state, &source, description, max_items)?;
+    let event = match state.sources.get(&source) {
+        None => SourceEvent::Described { source, description: Arc::clone(description) },
+        Some(known) => {
+            SourceEvent::Amended { source, amendment: Box::new(Amendment::between(&known.description, description)) }
+        }
+    };
+    Ok(vec![Event::Source(event)])
+}
+
+/// Returns a limit of one source, which was lower before rules version 9.
+fn per_source(state: &State, limit: usize) -> usize {
+    if state.rules.has_surveys() { limit } else { MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9 }
+}
+
 pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
     if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
 }
@@ -246,7 +309,7 @@ pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), 
 fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_name("kind", &reading.kind)?;
     check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
-    check_count("meters", reading.values.len(), MAX_ITEMS_PER_SOURCE)?;
+    check_count("meters", reading.values.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
     reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
     let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
     check_range("days between the source's date and the cluster's", away.into(), 0, MAX_ZONE_DAYS.into())
@@ -254,15 +317,26 @@ fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
 
 fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
     let Description { licenses, meters } = description;
-    check_count("meters", meters.len(), MAX_ITEMS_PER_SOURCE)?;
-    check_count("licenses", licenses.len(), MAX_ITEMS_PER_SOURCE)?;
-    let others = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| &*other.description);
-    let size = |one: &Description| one.licenses.len() + one.meters.len();
+    check_count("meters", meters.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
+    check_count("licenses", licenses.len(), per_source(state, MAX_LICENSES_PER_SOURCE))?;
+
+    // Former meters count once their history is kept without a limit of its own.
+    let size = |licenses: usize, meters: usize, series: usize| {
+        licenses + if state.rules.has_surveys() { meters.max(series) } else { meters }
+    };
+    let size_of = |one: &Source| size(one.description.licenses.len(), one.description.meters.len(), one.series.len());
+    let known = state.sources.get(name);
+    let old_series = known.iter().flat_map(|known| &known.series).filter(|(_, series)| series.is_kept(state.now));
+    let series: BTreeSet<&Name> =
+        old_series.map(|(name, _)| name).chain(meters.iter().map(|meter| &meter.name)).collect();
+    let own = size(licenses.len(), meters.len(), series.len());
     // Bound accounts may have exceeded `most`, which must not block a renewal on another source.
-    let grows = state.sources.get(name).is_none_or(|known| size(description) > size(&known.description));
-    if grows || !state.rules.has_account_limits() {
-        check_count("meters and licenses of sources", others.chain([description]).map(size).sum(), most)?;
+    if known.is_none_or(|known| own > size_of(known)) || !state.rules.has_account_limits() {
+        let others: usize =
+            state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();
+        check_count("meters and licenses of sources", others + own, most)?;
     }
+
     let mut seen = BTreeSet::new();
     let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
     for (what, name) in names {
@@ -281,17 +355,35 @@ pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
     let keeps_peaks = state.rules.keeps_source_counter_peaks();
     let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
     match event {
-        SourceEvent::Described { description, .. } => source.described(description),
+        SourceEvent::Described { description, .. } => source.described(Arc::clone(description), state.rules, now),
+        SourceEvent::Amended { amendment, .. } => {
+            source.described(Arc::new(amendment.applied_to(&source.description)), state.rules, now)
+        }
+        SourceEvent::Surveyed { changes, .. } => {
+            let reading = source.survey.apply(changes);
+            source.was_read(&reading, now, today, keeps_peaks);
+        }
         SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, keeps_peaks),
         SourceEvent::Assessed { verdict, .. } => source.verdict = Arc::clone(verdict),
         SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
     }
 }
 
+impl Series {
+    fn is_kept(&self, now: Moment) -> bool {
+        self.at.plus_ms(u64::from(MAX_METER_DAYS) * 24 * 3_600_000) > now
+    }
+}
+
 impl Source {
-    fn described(&mut self, description: &Arc<Description>) {
-        self.description = Arc::clone(description);
-        let present: BTreeSet<&Name> = description.meters.iter().map(|meter| &meter.name).collect();
+    fn described(&mut self, description: Arc<Description>, rules: u32, now: Moment) {
+        self.description = description;
+        if rules.has_surveys() {
+            self.series.retain(|_, series| series.is_kept(now));
+            return;
+        }
+
+        let present: BTreeSet<&Name> = self.description.meters.iter().map(|meter| &meter.name).collect();
         let former = self.series.iter().filter(|(name, _)| !present.contains(name));
         let former: BTreeSet<(Moment, Name)> = former.map(|(name, series)| (series.at, name.clone())).collect();
         for (_, name) in former.iter().rev().skip(MAX_FORMER_METERS) {
@@ -311,6 +403,15 @@ impl Source {
             let Some(&used) = values.get(&meter.name) else { continue };
             let series = self.series.entry(meter.name.clone()).or_default();
             (series.latest, series.at) = (used, now);
+            // Most readings change no peak, and copying the days of thousands of meters would take long.
+            let is_covered = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
+            if keeps_peaks
+                && series.days.last().is_some_and(is_covered)
+                && series.days[0].day > today.back(MAX_METER_DAYS)
+            {
+                continue;
+            }
+
             let days = Arc::make_mut(&mut series.days);
             let new = MeterDay { day, used, limit: meter.limit };
             match days.binary_search_by_key(&day, |one| one.day) {
@@ -329,6 +430,7 @@ pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
     for (name, mut shared) in state.sources.clone() {
         let source = Arc::make_mut(&mut shared);
         (source.tried, source.read) = (right(source.tried), source.read.map(&right));
+        Arc::make_mut(&mut source.survey).began = right(source.survey.began);
         for series in source.series.values_mut() {
             series.at = right(series.at);
             Arc::make_mut(&mut series.days).retain(|one| one.day <= last);

@@ -57,6 +57,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
             | SeatEvent::RulesSet { seat_type: name, .. }
             | SeatEvent::Bound { seat_type: name, .. }
             | SeatEvent::Unbound { seat_type: name }
+            | SeatEvent::ReservationsNamed { seat_type: name, .. }
             | SeatEvent::CountExpired { seat_type: name },
         ) => name,
         Event::Oidc(event) => event.object(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::SourceKind;
 
-use super::sources::{current, expiries, is_covered, meter_named};
+use super::sources::{current, expiries, has_features, is_covered, meter_named};
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Source, SourceLicense};
 use crate::domain::state::State;
@@ -36,13 +36,37 @@ pub fn copies(state: &State) -> Vec<Vec<Held<'_>>> {
     groups
 }
 
-/// Returns the [`expiries`] of all sources. The flag is true if an earlier item is a copy of the same shared license.
-pub fn all_expiries(state: &State) -> impl Iterator<Item = (&Name, &SourceLicense, bool)> {
+/// A license whose expiry lowers a limit.
+pub struct Expiry<'a> {
+    pub source: &'a Name,
+    pub license: &'a SourceLicense,
+    /// The license's label. For the first feature of a contract, it also says how many others expire with it.
+    pub label: String,
+    /// True if an earlier item is a copy of the same shared license, or a feature of the same source and date.
+    pub is_repeat: bool,
+}
+
+/// Returns the [`expiries`] of all sources.
+#[must_use]
+pub fn all_expiries(state: &State) -> Vec<Expiry<'_>> {
+    let mut all = Vec::new();
     let mut seen = BTreeSet::new();
-    let all = state.sources.iter().flat_map(move |(name, source)| {
-        expiries(source, state.now).map(move |license| -> Held<'_> { (name, source, license) })
-    });
-    all.map(move |held| (held.0, held.2, !seen.insert(identity(held))))
+    for (name, source) in &state.sources {
+        // The index of each contract's first feature, and the number of its other features.
+        let mut contracts = BTreeMap::new();
+        for license in expiries(source, state.now) {
+            let is_repeat = if has_features(source) {
+                contracts.entry(license.expires).and_modify(|(_, more)| *more += 1).or_insert((all.len(), 0)).1 > 0
+            } else {
+                !seen.insert(identity((name, source, license)))
+            };
+            all.push(Expiry { source: name, license, label: license.label.to_string(), is_repeat });
+        }
+        for (first, more) in contracts.into_values().filter(|(_, more)| *more > 0) {
+            all[first].label += &format!(" (and {more} more with this date)");
+        }
+    }
+    all
 }
 
 /// The combined usage of a valid license that several sources share.

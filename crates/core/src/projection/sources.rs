@@ -21,6 +21,12 @@ const PEAK_DAYS: usize = 7;
 /// The percentage of its limit at which a meter is nearly full.
 pub const NEARLY_FULL: u128 = 90;
 
+/// Returns true if the source's meters are features, of which one contract may have thousands.
+#[must_use]
+pub fn has_features(source: &Source) -> bool {
+    quartermaster_types::api::SourceKind::from(source.kind.as_str()).has_features()
+}
+
 /// Returns true if no agent reports on the source any more.
 #[must_use]
 pub fn is_silent(source: &Source, now: Moment) -> bool {
@@ -111,12 +117,12 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
 /// While a license overlaps with its early renewal, the limit is the sum of both. The end of that overlap does not
 /// count as a reduction, unless it is still ahead and recent usage would not fit afterwards.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
-    let mut by_meter: BTreeMap<&str, Vec<&SourceLicense>> = BTreeMap::new();
-    for license in &source.description.licenses {
-        by_meter.entry(&license.meter).or_default().push(license);
-    }
-    let in_use = by_meter.into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
-    let timelines: BTreeMap<&str, Timeline> = in_use.map(|(meter, all)| (meter, Timeline::new(&all))).collect();
+    let in_use =
+        source.description.licenses_by_meter().into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
+    let timelines: BTreeMap<&str, Timeline> =
+        in_use.map(|(meter, all)| (meter.as_str(), Timeline::new(&all))).collect();
+    // A license file keeps the lines of features that were dropped on purpose.
+    let last_of_all = timelines.values().map(|timeline| timeline.last_expiry).max().filter(|_| has_features(source));
     source.description.licenses.iter().filter(move |license| {
         let Some(timeline) = timelines.get(license.meter.as_str()) else { return false };
         let is_recent = license.expires.plus_ms(EXPIRY_DAYS * DAY_MS) > now;
@@ -127,7 +133,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
                 && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)))
         };
         license.expires != NEVER
-            && (is_recent || license.expires == timeline.last_expiry)
+            && (is_recent || license.expires == last_of_all.unwrap_or(timeline.last_expiry))
             && remaining < timeline.limit_at(license.expires.minus_ms(1))
             && !is_renewed()
     })

@@ -153,18 +153,20 @@ impl Subject {
             SeatEvent::Queued { entry } => {
                 self.is_session(entry.id) || self.is(&entry.seat_type) || self.is(&entry.user)
             }
-            SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. } => {
-                self.is_session(*id)
-            }
+            SeatEvent::Kept { id, .. }
+            | SeatEvent::Finished { id, .. }
+            | SeatEvent::Claimed { id, .. }
+            | SeatEvent::Borrowed { id, .. } => self.is_session(*id),
             SeatEvent::Ended { ids, .. } => ids.iter().any(|id| self.is_session(*id)),
             SeatEvent::Reserved { seat_type, principal, .. } => self.is(seat_type) || self.is(principal.name()),
             SeatEvent::Bound { seat_type, binding } => self.is(seat_type) || self.is(&binding.source),
             SeatEvent::RulesSet { seat_type, .. }
             | SeatEvent::Unbound { seat_type }
+            | SeatEvent::ReservationsNamed { seat_type, .. }
             | SeatEvent::CountExpired { seat_type } => self.is(seat_type),
             SeatEvent::Extended { leases, .. } => leases.iter().any(|(id, _)| self.is_session(*id)),
             // Thousands of readings a day would bury the history of a seat type.
-            SeatEvent::Counted { .. } | SeatEvent::OutageEnded { .. } => false,
+            SeatEvent::Counted { .. } | SeatEvent::Assessed { .. } | SeatEvent::OutageEnded { .. } => false,
         }
     }
 }

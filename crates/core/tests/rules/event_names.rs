@@ -9,7 +9,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 91;
+pub(crate) const EVENTS: usize = 96;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -108,6 +108,8 @@ const fn source_name(event: &SourceEvent) -> &'static str {
         SourceEvent::Described { .. } => "SourceDescribed",
         SourceEvent::Read { .. } => "SourceRead",
         SourceEvent::Assessed { .. } => "SourceAssessed",
+        SourceEvent::Amended { .. } => "SourceAmended",
+        SourceEvent::Surveyed { .. } => "SourceSurveyed",
         SourceEvent::Forgotten { .. } => "SourceForgotten",
     }
 }
@@ -126,6 +128,9 @@ const fn seat_name(event: &SeatEvent) -> &'static str {
         SeatEvent::Unbound { .. } => "SeatTypeUnbound",
         SeatEvent::Counted { .. } => "SeatsCounted",
         SeatEvent::CountExpired { .. } => "SeatCountExpired",
+        SeatEvent::Assessed { .. } => "SeatAssessed",
+        SeatEvent::Finished { .. } => "SeatFinished",
+        SeatEvent::ReservationsNamed { .. } => "SeatReservationsNamed",
         SeatEvent::OutageEnded { .. } => "OutageEnded",
         SeatEvent::Extended { .. } => "SeatsExtended",
     }

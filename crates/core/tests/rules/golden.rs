@@ -252,7 +252,7 @@ fn seat_events() -> Vec<Event> {
         expires: Moment(2),
     };
     let seats = events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat);
-    [license, Event::TokenPut { token }].into_iter().chain(seats).collect()
+    [license, Event::TokenPut { token }].into_iter().chain(seats).chain(crate::surveys::sample_events()).collect()
 }
 
 /// A license with one of each term that is no meter, and of the last format and grant.
@@ -339,7 +339,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 8] {
+fn batches() -> [(&'static str, Vec<u8>); 9] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -370,6 +370,7 @@ fn batches() -> [(&'static str, Vec<u8>); 8] {
         batch(vec![Command::Source(assess)]),
         batch(binding_commands()),
         batch(crate::gates::sample_commands()),
+        batch(crate::surveys::sample_commands()),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

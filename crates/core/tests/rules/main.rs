@@ -27,5 +27,6 @@ mod seat_properties;
 mod seat_tokens;
 mod set_time;
 mod signing;
+mod surveys;
 mod tokens;
 mod upgrade;

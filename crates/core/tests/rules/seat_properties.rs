@@ -216,6 +216,9 @@ impl Holdings {
             | SeatEvent::Bound { .. }
             | SeatEvent::Unbound { .. }
             | SeatEvent::Counted { .. }
+            | SeatEvent::Assessed { .. }
+            | SeatEvent::Finished { .. }
+            | SeatEvent::ReservationsNamed { .. }
             | SeatEvent::CountExpired { .. } => {}
         }
     }

@@ -1,7 +1,7 @@
 //! The metrics about sources, and about the seat types that are bound to them.
 
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::source_sharing::{Sharing, all_expiries};
+use quartermaster_core::projection::source_sharing::{Expiry, Sharing, all_expiries};
 use quartermaster_core::projection::sources::{current, is_silent, is_unlicensed, one_line};
 use quartermaster_replica::metrics::{self, Exposition, value};
 
@@ -38,8 +38,8 @@ fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
 
 fn licenses(text: &mut Exposition, state: &State, sharing: &Sharing<'_>) {
     let [mut ends, mut repeats, mut used, mut limits] = [(); 4].map(|()| Vec::new());
-    for (name, license, is_repeat) in all_expiries(state) {
-        let labels = vec![name.to_string(), license.id.to_string(), one_line(&license.label)];
+    for Expiry { source: name, license, label, is_repeat } in all_expiries(state) {
+        let labels = vec![name.to_string(), license.id.to_string(), one_line(&label)];
         repeats.extend(is_repeat.then(|| (labels[..2].to_vec(), 1.0)));
         ends.push((labels, value(license.expires.seconds())));
     }

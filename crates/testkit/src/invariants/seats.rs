@@ -72,7 +72,10 @@ fn reservations(seats: &Seats) {
         let on_it = |session: &&std::sync::Arc<quartermaster_core::domain::seat::Session>| {
             session.seat_type == *seat_type && session.reservation.as_ref() == Some(principal)
         };
-        assert_eq!(reservation.used, seats.sessions.values().filter(on_it).count() as u64);
+        let of_type = seats.evidence.sessions.iter().filter(|(id, _)| seats.sessions[*id].seat_type == *seat_type);
+        let further = of_type.flat_map(|(_, evidence)| &evidence.reserved).filter(|(owner, _)| owner == principal);
+        let further: u64 = further.map(|(_, count)| count).sum();
+        assert_eq!(reservation.used, seats.sessions.values().filter(on_it).count() as u64 + further);
         assert!(reservation.seats > 0 || reservation.used > 0, "no leftovers");
     }
 }
@@ -81,7 +84,8 @@ fn indexes(seats: &Seats) {
     let both = seats.sessions.len() + seats.queue_entries.len();
     assert!(seats.sessions.keys().all(|id| !seats.queue_entries.contains_key(id)), "a seat is held or waited for");
     assert_eq!((seats.by_user.len(), seats.deadlines.len()), (both, both));
-    assert_eq!(seats.queue.len(), seats.queue_entries.len());
+    assert_eq!([seats.queue.len(), seats.queue_by_size.len()], [seats.queue_entries.len(); 2]);
+    assert!(seats.evidence.sessions.keys().all(|id| seats.sessions.contains_key(id)));
     assert!(seats.outages.silent.iter().all(|id| seats.holder_of(*id).is_some()));
     assert_eq!(seats.per_user.values().map(|count| *count as usize).sum::<usize>(), both);
     assert_eq!(seats.per_address.values().map(|count| *count as usize).sum::<usize>(), both);

@@ -217,6 +217,14 @@ events! {
     SeatRulesSet { r#type: String, rules: SeatRules }
     /// A seat type was bound to a feature of a source, or its binding was changed.
     SeatTypeBound { r#type: String, source: String, feature: String, spare: u64 }
+    /// The jobs of a bound type can use these reservations of its server.
+    SeatReservationsNamed { r#type: String, reservations: Vec<String> }
+    /// The job of a bound seat has succeeded, or else was refused by the server and will queue again.
+    SeatJobFinished { seat: u64, succeeded: bool }
+    /// These licenses and meters of a source were added, changed or removed.
+    SourceAmended { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter>, removed_licenses: Vec<String>, removed_meters: Vec<String> }
+    /// A status program was run. Only the values that changed are listed; null means that one is now unknown.
+    SourceSurveyed { source: String, values: BTreeMap<String, Option<u64>>, changed_holders: usize }
     /// A seat type's binding was removed.
     SeatTypeUnbound { r#type: String }
     /// The feature of a bound seat type was read.

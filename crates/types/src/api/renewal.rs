@@ -23,6 +23,9 @@ pub struct Renewals {
     pub notes: Vec<String>,
     /// The licenses that expire within `within_days`, or have expired without being replaced, soonest first.
     pub licenses: Vec<ExpiringLicense>,
+    /// The features among `licenses`, summarized by source and date; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub contracts: Vec<ExpiringContract>,
     /// The demand for each seat type.
     pub seat_types: Vec<SeatDemand>,
     /// The demand for each stack's volume.
@@ -44,6 +47,52 @@ pub struct ExpiringLicense {
     pub expires: Timestamp,
     /// The limits that drop at that time; empty if other licenses make up for it.
     pub losses: Vec<ExpiryLoss>,
+}
+
+/// The features of a source that expire at the same time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct ExpiringContract {
+    /// The name of the source.
+    pub source: String,
+    /// The time at which the features expire.
+    pub expires: Timestamp,
+    /// The number of features.
+    pub features: u64,
+    /// The number of features that lose seats.
+    pub reduced: u64,
+    /// The losses of the features whose peak use exceeds what remains, the largest shortfall first.
+    pub short: Vec<ExpiryLoss>,
+    /// The total time that jobs have waited for these features in the period; null if none of them is bound.
+    pub waited_ms: Option<u64>,
+}
+
+impl ExpiringContract {
+    /// Describes the largest shortfalls.
+    #[must_use]
+    pub fn shortfalls(&self) -> String {
+        const MAX_NAMED: usize = 3;
+        let describe =
+            |loss: &ExpiryLoss| format!("{} (peak {}, {} left)", loss.name, loss.peak.unwrap_or(0), loss.after);
+        let named = self.short.iter().take(MAX_NAMED).map(describe).collect::<Vec<_>>().join(", ");
+        match self.short.len().saturating_sub(MAX_NAMED) {
+            _ if self.short.is_empty() => "none seen".to_owned(),
+            0 => named,
+            more => format!("{named} and {more} more"),
+        }
+    }
+}
+
+impl Renewals {
+    /// Returns the licenses that are not part of one of the contracts.
+    #[must_use]
+    pub fn separate_licenses(&self) -> Vec<ExpiringLicense> {
+        let summarized: std::collections::BTreeSet<&String> = self.contracts.iter().map(|one| &one.source).collect();
+        let is_separate =
+            |license: &&ExpiringLicense| !license.sources.iter().any(|source| summarized.contains(source));
+        self.licenses.iter().filter(is_separate).cloned().collect()
+    }
 }
 
 /// A limit that drops when a license expires, and how much of it was used.

@@ -209,8 +209,12 @@ pub struct SeatDay {
     pub day: Date,
     /// Number of licensed seats as of the last change on that day.
     pub count: u64,
-    /// Peak number of seats in use.
+    /// Peak number of sessions.
     pub peak_used: u64,
+    /// For a bound type, the peak number of the server's seats that sessions held; absent for other types, whose sessions
+    /// hold one seat each.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peak_seats: Option<u64>,
     /// Peak number of workers in use.
     pub peak_workers: u64,
     /// Peak number of clients in the queue.

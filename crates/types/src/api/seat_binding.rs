@@ -28,10 +28,25 @@ pub struct SeatBinding {
     pub age_ms: Option<u64>,
     /// True if there is no recent reading, in which case no seats are granted.
     pub stale: bool,
+    /// The reservations of the server that jobs can use; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reservations: Vec<String>,
+    /// The part of `outside` that the server has reserved for others; absent if it is 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub reserved: u64,
+    /// The part of `outside` that others have requested in the server's own queue; absent if it is 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub queued: u64,
+    /// Number of seats that wait for the next reading, because the server may have refused a job; absent if it is 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub withheld: u64,
 }
 
-/// The hosts that hold the features of a source. The cluster compares them with the sessions of bound seat types, and
-/// does not keep them.
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+/// The hosts that hold the features of a source. The cluster compares them with the sessions of bound seat types.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]

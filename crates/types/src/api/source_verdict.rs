@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Severity, SourceHolders, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport};
+use super::{
+    Date, Severity, SourceHolders, SourceKind, SourceLicense, SourceMeter, SourceProblem, SourceReport, SourceSurvey,
+};
 
 /// The data that an agent has read from a source. This is a [`SourceReport`] with a verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +32,10 @@ pub struct SourceReading {
     /// reject it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holders: Option<SourceHolders>,
+    /// The details of a reading that has `holders`. Its meters then count only the seats that are checked out. Nodes before
+    /// version 0.5 reject this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub survey: Option<SourceSurvey>,
 }
 
 /// What a source says about its own licensing, beyond its licenses and meters.
@@ -81,7 +87,7 @@ impl SourceReading {
     #[must_use]
     pub fn new(report: SourceReport, verdict: Option<SourceVerdict>) -> SourceReading {
         let SourceReport { kind, day, licenses, meters, problem } = report;
-        SourceReading { kind, day, licenses, meters, problem, verdict, holders: None }
+        SourceReading { kind, day, licenses, meters, problem, verdict, holders: None, survey: None }
     }
 
     /// Returns the reading for a cluster that cannot store verdicts. A bad verdict becomes the reading's problem, so

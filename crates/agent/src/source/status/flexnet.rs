@@ -2,7 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::output::{Expiries, Status, add_expiry, expiry};
+use quartermaster_types::api::{FeatureHolder, Holding};
+
+use super::output::{Expiries, Status, add_expiry, expiry, holder};
+
+/// Phrases which say that a server or a vendor daemon is down.
+const OUTAGES: [&str; 4] =
+    ["Error getting status", "vendor daemon is down", "No socket connection to license server", "lmgrd is not running"];
 
 /// The counts in a feature's heading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,90 +22,126 @@ enum Heading {
 /// heading includes idle reservations, and one seat may be shared by several holders.
 ///
 /// # Errors
-/// Fails if `lmstat` reports an error, if a heading is not understood, or if no feature has a count.
+/// Fails if no feature has a count.
 pub fn parse(text: &str) -> Result<Status, String> {
     let mut status = Status::default();
     // A server that is named twice is printed twice, and must be counted once.
     let (mut server, mut seen) = ("", BTreeSet::new());
     let mut current = None;
     for line in text.lines().map(str::trim) {
-        if let Some((seats, host)) = holder(line) {
-            let Some((name, heading)) = current else { continue };
-            let feature = status.add(name, Some(0), Some(if heading == Heading::Uncounted { seats } else { 0 }));
-            if let Some(host) = host {
-                feature.add_holder(host, seats);
+        if let Some(holder) = request(line).or_else(|| reservation(line)) {
+            let Some(feature) = current.and_then(|name| status.features.get_mut(name)) else { continue };
+            if holder.name.is_empty() {
+                status.unclear.push(line.to_owned());
             }
-        } else if let Some(rest) = line.strip_prefix("Users of ").filter(|_| !line.contains(" queued for ")) {
-            let (name, heading) = heading(rest).ok_or_else(|| format!("cannot parse the line `{line}`"))?;
-            current = seen.insert((server, name)).then_some((name, heading));
-            match heading {
-                _ if current.is_none() => continue,
-                Heading::Counted { issued, used } => status.add(name, Some(issued), Some(used)),
-                Heading::Uncounted => status.add(name, None, Some(0)),
-                Heading::Unknown => status.add(name, None, None),
-            };
+            if feature.issued.is_none() && holder.state != Holding::Queued {
+                feature.used = feature.used.map(|used| used.saturating_add(holder.seats));
+            }
+            feature.holders.push(holder);
+        } else if let Some(rest) = line.strip_prefix("Users of ") {
+            let (name, counts) = rest.split_once(": ").unwrap_or_default();
+            let name = name.trim().trim_matches('"');
+            current = (seen.insert((server, name)) && add_heading(&mut status, name, counts, line)).then_some(name);
         } else if let Some(name) = line.strip_prefix("License server status:") {
             (server, current) = (name, None);
-        } else if line.starts_with("Error getting status") {
-            return Err(line.to_owned());
-        } else if line.contains("vendor daemon is down") || line.contains("No socket connection to license server") {
+        } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) {
             status.outage = Some(line.to_owned());
+        } else if let Some(feature) = current.and_then(|name| status.features.get_mut(name)) {
+            // Only a feature that is in use has this date, and the line does not say for how many seats.
+            match line.split_once(", expiry: ").and_then(|(_, date)| expiry(date)) {
+                Some(last_day) => add_expiry(&mut feature.expiries, last_day, None),
+                None if line.contains(" (v") || line.contains("RESERVATION") => status.unclear.push(line.to_owned()),
+                None => {}
+            }
         }
     }
     status.finish()
 }
 
-/// Parses `NAME:  (Total of 20 licenses issued;  Total of 3 licenses in use)` and its variants.
-fn heading(text: &str) -> Option<(&str, Heading)> {
-    let (name, counts) = text.split_once(": ")?;
-    let name = Some(name.trim().trim_matches('"')).filter(|name| !name.is_empty())?;
+/// Adds the counts of a heading, and returns true if the lines below it belong to the feature.
+fn add_heading(status: &mut Status, name: &str, counts: &str, line: &str) -> bool {
+    let heading = heading(counts);
+    if heading.is_none() {
+        status.unclear.push(line.to_owned());
+    }
+    let added = match heading {
+        _ if name.is_empty() => None,
+        Some(Heading::Counted { issued, used }) => status.add(name, Some(issued), Some(used)),
+        Some(Heading::Uncounted) => status.add(name, None, Some(0)),
+        Some(Heading::Unknown) | None => status.add(name, None, None),
+    };
+    added.is_some()
+}
+
+/// Parses `(Total of 20 licenses issued;  Total of 3 licenses in use)` and its variants.
+fn heading(counts: &str) -> Option<Heading> {
     let counts = counts.trim_start();
     let starts_with = |word: &str| counts.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
     if starts_with("(Uncounted") {
-        return Some((name, Heading::Uncounted));
+        return Some(Heading::Uncounted);
     }
     if starts_with("(Error") || starts_with("Cannot get users") {
-        return Some((name, Heading::Unknown));
+        return Some(Heading::Unknown);
     }
     let total = |part: &str, ending: &str| {
         let (number, unit) = part.trim().strip_prefix("Total of ")?.split_once(' ')?;
         number.parse::<u64>().ok().filter(|_| unit.split_once(' ').is_some_and(|(_, rest)| rest == ending))
     };
     let (issued, used) = counts.strip_prefix('(')?.strip_suffix(')')?.split_once(';')?;
-    Some((name, Heading::Counted { issued: total(issued, "issued")?, used: total(used, "in use")? }))
+    Some(Heading::Counted { issued: total(issued, "issued")?, used: total(used, "in use")? })
 }
 
-/// Parses `USER HOST DISPLAY (v1.0) (SERVER/PORT HANDLE), start Mon 3/1 9:00, 4 licenses`, and returns the number of
-/// seats and the host. The line is read from its end, because the user and the display may contain anything. Queued
-/// requests and reservations have no start time, so they are not holders.
-fn holder(line: &str) -> Option<(u64, Option<&str>)> {
-    let (front, details) = line.rsplit_once("), start ")?;
-    let seats = details.split(", ").skip(1).find_map(|part| part.split_once(" licen")?.0.parse().ok());
+/// Parses `USER HOST DISPLAY (v1.0) (SERVER/PORT HANDLE)`, followed by `, start Mon 3/1 9:00, 4 licenses` or by
+/// ` queued for 4 licenses`. The line is read from its end, because the user and the display may contain anything.
+fn request(line: &str) -> Option<FeatureHolder> {
+    let endings =
+        [(Holding::CheckedOut, "), start "), (Holding::Queued, ") queued for "), (Holding::Queued, "), queued for ")];
+    let splits = endings.into_iter().filter_map(|(state, ending)| Some((state, line.rsplit_once(ending)?)));
+    let (state, (front, details)) = splits.max_by_key(|(_, (front, _))| front.len())?;
+    let seats = details.split(", ").find_map(|part| part.split_once(" licen")?.0.parse().ok()).unwrap_or(1);
+    let since = if state == Holding::Queued { "" } else { details.split([',', '(']).next()?.trim() };
+
     let (front, _server) = front.rsplit_once(" (")?;
     let names = front.rsplit_once(" (v").map_or(front, |(names, _version)| names);
-    Some((seats.unwrap_or(1), host(names)))
+    let words: Vec<&str> = names.split_ascii_whitespace().collect();
+    let (user, host) = host_position(&words).map(|at| (words[..at].join(" "), words[at])).unwrap_or_default();
+    Some(FeatureHolder { user, since: since.to_owned(), ..holder(state, host, seats) })
 }
 
-/// Returns the host in `USER HOST DISPLAY`, or `None` if spaces in the other two make it ambiguous.
-fn host(names: &str) -> Option<&str> {
-    let words: Vec<&str> = names.split_ascii_whitespace().collect();
-    if let [_, host] | [_, host, _] = words[..] {
-        return Some(host);
-    }
+/// Parses `7 RESERVATIONs for GROUP verification (SERVER/PORT)`.
+fn reservation(line: &str) -> Option<FeatureHolder> {
+    let (seats, rest) = line.split_once(" RESERVATION")?;
+    let (_, owner) = rest.split_once(" for ")?;
+    Some(holder(Holding::Reserved, owner.split(" (").next()?, seats.parse().ok()?))
+}
+
+/// Returns the position of the host in `USER HOST DISPLAY …`. It is the second word, unless there is evidence of a user
+/// name with spaces. Vendors put all sorts of text after it.
+fn host_position(words: &[&str]) -> Option<usize> {
     // The display is a terminal or an X display on Unix, and usually repeats the host on Windows.
-    let is_display = |host: &str, next: &str| next.starts_with("/dev/") || next.starts_with(':') || next == host;
-    let before_display = words.windows(2).skip(1).find(|pair| is_display(pair[0], pair[1])).map(|pair| pair[0]);
-    // Some vendors append a word such as `SUITE:component` to the display.
-    before_display.or(match words[..] {
-        [_, host, _, note] if note.contains([':', '=']) && !note.contains(":0") => Some(host),
-        _ => None,
-    })
+    let precedes_display = |at: &usize| {
+        let Some([host, next]) = words.get(*at..at + 2) else { return false };
+        let is_x_display = next.rsplit_once(':').is_some_and(|(_, screen)| screen.parse::<f32>().is_ok());
+        let short_host = host.split('.').next().unwrap_or(host).to_ascii_lowercase();
+        let repeats_host = next.to_ascii_lowercase().starts_with(&short_host);
+        // An X display is weak evidence, because some vendors append text such as `pid:4711`.
+        host.parse::<u64>().is_err()
+            && (next.starts_with("/dev/") || next.starts_with(':') || repeats_host || (is_x_display && *at == 1))
+    };
+    if let Some(at) = (1..=3).find(precedes_display) {
+        return Some(at);
+    }
+
+    // Without a display, a first and last name leave it open where the host is. The last name must not be sent as one.
+    let is_name = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase);
+    let has_full_name = words.len() > 3 && words[..2].iter().all(is_name);
+    (words.len() > 1 && !has_full_name).then_some(1)
 }
 
 /// Parses the output of `lmstat -i`, whose columns are in a different order in different versions.
 ///
 /// # Errors
-/// Fails if there is no table, or if one of its dates is not understood.
+/// Fails if there is no table with a date that is understood.
 pub fn parse_expiries(text: &str) -> Result<BTreeMap<String, Expiries>, String> {
     let mut features: BTreeMap<String, Expiries> = BTreeMap::new();
     let mut columns = None;
@@ -114,7 +156,7 @@ pub fn parse_expiries(text: &str) -> Result<BTreeMap<String, Expiries>, String> 
             if seats.is_none() && !words[count].eq_ignore_ascii_case("uncounted") {
                 continue;
             }
-            let last_day = expiry(words[date]).ok_or_else(|| format!("cannot parse the date `{}`", words[date]))?;
+            let Some(last_day) = expiry(words[date]) else { continue };
             // In a license file, a count of 0 means that the feature is uncounted.
             add_expiry(features.entry(words[0].to_owned()).or_default(), last_day, seats.filter(|seats| *seats > 0));
         }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use jiff::civil::Date;
+use quartermaster_types::api::Holding;
 use serde::Deserialize;
 
-use super::output::{Status, add_expiry};
+use super::output::{Status, add_expiry, holder};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -33,14 +34,18 @@ pub(super) fn parse(text: &str) -> Result<Status, String> {
     let mut status = Status::default();
     for Pool { name, issued, used, expires, hosts } in output.features {
         if hosts.values().try_fold(used, |left, seats| left.checked_sub(*seats)).is_none() {
-            return Err(format!("the hosts of {name} hold more seats than are used"));
+            status.unclear.push(format!("the hosts of {name} hold more seats than are used"));
+            status.add(&name, None, None);
+            continue;
         }
-        let feature = status.add(&name, issued, Some(used));
-        hosts.iter().for_each(|(host, seats)| feature.add_holder(host, *seats));
-        let invalid = |_cause| format!("invalid expires of {name}: expected a date such as 2027-12-31, or never");
-        if let Some(date) = expires {
-            let last_day = (date != "never").then(|| date.parse::<Date>()).transpose().map_err(invalid)?;
-            add_expiry(&mut feature.expiries, last_day, issued);
+        let Some(feature) = status.add(&name, issued, Some(used)) else { continue };
+        feature.holders.extend(hosts.iter().map(|(host, seats)| holder(Holding::CheckedOut, host, *seats)));
+        match expires.map(|date| (date != "never").then(|| date.parse::<Date>()).transpose()) {
+            Some(Ok(last_day)) => add_expiry(&mut feature.expiries, last_day, issued),
+            Some(Err(_)) => {
+                status.unclear.push(format!("invalid expires of {name}: expected a date such as 2027-12-31, or never"))
+            }
+            None => {}
         }
     }
     status.finish()

@@ -1,5 +1,4 @@
-//! Reads a license server by running a status program. Only the names of features and hosts are taken from its output;
-//! the names of users are not.
+//! Reads a license server by running a status program. The names of users are left out unless a setting asks for them.
 
 pub mod flexnet;
 mod json;
@@ -15,7 +14,10 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::seat::binding::{MAX_HOSTS_PER_READING, UNIT};
-use quartermaster_types::api::{SourceHolders, SourceKind, SourceLicense, SourceProblem, Timestamp};
+use quartermaster_types::api::{
+    FeatureHolder, Holding, Severity, SourceHolders, SourceKind, SourceLicense, SourceMessage, SourceProblem,
+    SourceSurvey, Timestamp,
+};
 use quartermaster_types::duration::millis;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -29,6 +31,8 @@ use crate::program::{self, RunError};
 
 /// Maximum size of a program's output. `lmstat` prints about 100 bytes for each holder.
 const MAX_OUTPUT_BYTES: usize = 16 << 20;
+/// Maximum number of checkouts in a survey. The cluster keeps fewer, but prefers those of bound features.
+const MAX_CHECKOUTS: usize = 50_000;
 /// Time for which expiry dates are reused while the numbers of seats stay the same.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Like [`EXPIRY_INTERVAL`], after the dates could not be read.
@@ -58,14 +62,19 @@ impl StatusProgram {
     /// Runs the program. A license expires at the end of its last day in `zone`.
     pub(super) async fn read(&self, zone: &TimeZone) -> Result<Found, Failed> {
         let mut found = Found::default();
-        let Status { mut features, outage } = self.usage().await?;
+        let began = Instant::now();
+        let Status { mut features, outage, unclear } = self.usage().await?;
         let patterns = &self.config.features;
         features.retain(|name, _| patterns.is_empty() || patterns.iter().any(|one| one.1.matches(name.as_bytes())));
         let missing = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
-        // Reporting only the rest would remove the other features from the cluster, along with their history.
-        if let Some(line) = outage.filter(|_| patterns.is_empty() || missing.is_some()) {
-            let failed = Failed::new(SourceProblem::Error, format!("a part of the server is down: {}", tidy(&line)));
-            return Err(failed.hint("start it, or set features to those of the other parts"));
+
+        let outage = outage.filter(|_| patterns.is_empty() || missing.is_some());
+        if let Some(line) = &outage {
+            if features.is_empty() {
+                return Err(Failed::new(SourceProblem::Error, format!("a part of the server is down: {}", tidy(line))));
+            }
+            let text = "a part of the server is down, so some features are not read".to_owned();
+            found.verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
         }
         if let Some((pattern, _)) = missing {
             let why = format!("no feature matches `{pattern}`");
@@ -74,9 +83,20 @@ impl StatusProgram {
             }
             found.note(&why);
         }
-        self.add_dates(&mut features).await;
+        if !unclear.is_empty() {
+            found.note("some lines are unclear; `source check` on the agent's machine shows them");
+        }
+
+        let has_dates = self.add_dates(&mut features).await;
         describe(&mut found, &features, zone);
-        found.holders = Some(holders(&mut found, features, self.config.interval));
+        found.holders = Some(hosts(&features, self.config.interval));
+        found.survey = Some(SourceSurvey {
+            partial: outage.is_some(),
+            lacks_dates: !has_dates,
+            holders: holders(features, self.config.sends_user_names),
+            age_ms: millis(began.elapsed()),
+        });
+        found.unclear = outage.into_iter().chain(unclear).collect();
         Ok(found)
     }
 
@@ -114,9 +134,10 @@ impl StatusProgram {
         Ok((exit, String::from_utf8_lossy(&output).into_owned()))
     }
 
-    /// Adds the expiry dates if they take a separate run. If that fails, the previous dates are used.
-    async fn add_dates(&self, features: &mut BTreeMap<String, Feature>) {
-        let Some(args) = &self.config.expiry_args else { return };
+    /// Adds the expiry dates if they take a separate run. If that fails, the previous dates are used. Returns false if there
+    /// are none.
+    async fn add_dates(&self, features: &mut BTreeMap<String, Feature>) -> bool {
+        let Some(args) = &self.config.expiry_args else { return true };
         let issued: Vec<Option<u64>> = features.values().map(|feature| feature.issued).collect();
         let mut dates = self.dates.lock().await;
         if dates.issued != issued || dates.next_read.is_none_or(|next| next <= Instant::now()) {
@@ -134,15 +155,23 @@ impl StatusProgram {
             (dates.issued, dates.next_read) = (issued, Some(Instant::now() + pause));
         }
         for (name, feature) in features {
-            feature.expiries = dates.by_feature.get(name).cloned().unwrap_or_default();
+            if let Some(expiries) = dates.by_feature.get(name) {
+                feature.expiries.clone_from(expiries);
+            } else {
+                // Without the amounts, the earliest date is the one to warn of.
+                let earliest = feature.expiries.keys().copied().min_by_key(|day| day.unwrap_or(Date::MAX));
+                feature.expiries.retain(|day, _| Some(*day) == earliest);
+            }
+            feature.reconcile_expiries();
         }
+        !dates.by_feature.is_empty()
     }
 }
 
 /// Adds a meter for each feature, and a license for each of its expiry dates.
 fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &TimeZone) {
     for (name, feature) in features.iter().filter(|(name, _)| !tidy(name).is_empty()) {
-        found.meters.push(meter(name, UNIT, feature.issued, feature.used));
+        found.meters.push(meter(name, UNIT, feature.issued, feature.checked_out()));
         let license = |id: String, kind: &str, expires, amount| SourceLicense {
             id: tidy(&id),
             label: tidy(name),
@@ -163,7 +192,7 @@ fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &Time
         }
     }
     if let Some((name, _)) = features.iter().find(|(_, feature)| feature.used.is_none()) {
-        found.note(&format!("the server reports an error instead of the usage of some features, such as {name}"));
+        found.note(&format!("the usage of some features is unknown, such as {name}"));
     }
 }
 
@@ -172,18 +201,40 @@ fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
     Some(Timestamp::from_millis(u64::try_from(end.as_millisecond()).unwrap_or(0)))
 }
 
-/// Returns as many holders as the cluster accepts. The others count as outside the queue.
-fn holders(found: &mut Found, features: BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
-    let mut all = features.into_iter().flat_map(|(name, feature)| {
-        let valid = feature.hosts.into_iter().filter(|(host, _)| check_text("host", host, MAX_NAME_CHARS).is_ok());
-        valid.map(move |(host, seats)| (tidy(&name), host, seats))
+/// Returns as many hosts as version 0.4 accepts. Newer nodes use the survey instead.
+fn hosts(features: &BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
+    let all = features.iter().flat_map(|(name, feature)| {
+        let valid = feature.hosts().into_iter().filter(|(host, _)| check_text("host", host, MAX_NAME_CHARS).is_ok());
+        valid.map(move |(host, seats)| (tidy(name), host, seats))
     });
     let mut hosts: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();
-    for (feature, host, seats) in all.by_ref().take(MAX_HOSTS_PER_READING) {
+    for (feature, host, seats) in all.take(MAX_HOSTS_PER_READING) {
         hosts.entry(feature).or_default().insert(host, seats);
     }
-    if all.next().is_some() {
-        found.note(&format!("only {MAX_HOSTS_PER_READING} holders are reported; set features to report fewer"));
-    }
     SourceHolders { interval_ms: millis(interval), hosts }
+}
+
+/// Returns the holders in the form in which they may leave this machine.
+fn holders(features: BTreeMap<String, Feature>, with_users: bool) -> BTreeMap<String, Vec<FeatureHolder>> {
+    let mut all: BTreeMap<String, Vec<FeatureHolder>> = BTreeMap::new();
+    let mut checkouts = 0;
+    for (name, feature) in features {
+        for mut holder in feature.holders {
+            checkouts += usize::from(holder.state == Holding::CheckedOut);
+            if holder.state == Holding::CheckedOut && checkouts > MAX_CHECKOUTS {
+                continue;
+            }
+            if !with_users {
+                holder.user.clear();
+                if holder.name.starts_with("USER ") {
+                    "USER".clone_into(&mut holder.name);
+                }
+            }
+            for text in [&mut holder.name, &mut holder.user, &mut holder.since] {
+                *text = tidy(text).chars().take(MAX_NAME_CHARS).collect();
+            }
+            all.entry(tidy(&name)).or_default().push(holder);
+        }
+    }
+    all
 }

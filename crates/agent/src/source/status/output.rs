@@ -1,8 +1,10 @@
 //! What a status program reports about a license server, and the parsing that several formats share.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use jiff::civil::Date;
+use quartermaster_types::api::{FeatureHolder, Holding};
 
 /// The parsed output of a status program.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -11,6 +13,8 @@ pub struct Status {
     pub features: BTreeMap<String, Feature>,
     /// A line that says that a part of the server is down, in which case features may be missing.
     pub outage: Option<String>,
+    /// The lines that were not fully understood. They may contain user names.
+    pub unclear: Vec<String>,
 }
 
 /// The usage of one feature.
@@ -20,8 +24,8 @@ pub struct Feature {
     pub issued: Option<u64>,
     /// The number of seats that are in use or reserved; `None` if it is unknown.
     pub used: Option<u64>,
-    /// The seats in use by host. Seats whose host is unclear are omitted.
-    pub hosts: BTreeMap<String, u64>,
+    /// The checkouts, idle reservations and queued requests.
+    pub holders: Vec<FeatureHolder>,
     /// The licenses that provide the seats.
     pub expiries: Expiries,
 }
@@ -31,20 +35,62 @@ pub struct Feature {
 pub type Expiries = BTreeMap<Option<Date>, Option<u64>>;
 
 impl Feature {
-    pub(super) fn add_holder(&mut self, host: &str, seats: u64) {
-        let sum = self.hosts.entry(host.to_owned()).or_default();
-        *sum = sum.saturating_add(seats);
+    /// Returns the checked-out seats by host. Seats whose host is unclear are omitted.
+    #[must_use]
+    pub fn hosts(&self) -> BTreeMap<String, u64> {
+        let mut hosts: BTreeMap<String, u64> = BTreeMap::new();
+        for holder in
+            self.holders.iter().filter(|holder| holder.state == Holding::CheckedOut && !holder.name.is_empty())
+        {
+            let sum = hosts.entry(holder.name.clone()).or_default();
+            *sum = sum.saturating_add(holder.seats);
+        }
+        hosts
+    }
+
+    /// Returns the number of seats in use without the idle reservations, if it is known.
+    #[must_use]
+    pub fn checked_out(&self) -> Option<u64> {
+        let reserved = self.holders.iter().filter(|holder| holder.state == Holding::Reserved);
+        Some(reserved.map(|holder| holder.seats).fold(self.used?, u64::saturating_sub))
+    }
+
+    /// Limits the licenses to the issued seats. A license file also lists lines that have expired, were superseded or start
+    /// later, and what remains after a date is decided by the lines that last longest.
+    pub(super) fn reconcile_expiries(&mut self) {
+        let Some(mut left) = self.issued.filter(|issued| *issued > 0) else { return };
+        let mut longest_first = Vec::from_iter(std::mem::take(&mut self.expiries));
+        longest_first
+            .sort_by_key(|(last_day, seats)| (seats.is_none(), std::cmp::Reverse(last_day.unwrap_or(Date::MAX))));
+        for (last_day, seats) in longest_first {
+            let seats = seats.unwrap_or(left).min(left);
+            self.expiries.extend((seats > 0).then_some((last_day, Some(seats))));
+            left -= seats;
+        }
     }
 }
 
+/// Returns a holder whose user and start time are unknown.
+pub(super) fn holder(state: Holding, name: &str, seats: u64) -> FeatureHolder {
+    FeatureHolder { state, seats, name: name.to_owned(), ..FeatureHolder::default() }
+}
+
 impl Status {
-    /// Adds the counts of one server or pool to a feature, and returns the feature.
-    pub(super) fn add(&mut self, name: &str, issued: Option<u64>, used: Option<u64>) -> &mut Feature {
-        let empty = || Feature { issued: Some(0), used: Some(0), ..Feature::default() };
-        let feature = self.features.entry(name.to_owned()).or_insert_with(empty);
-        feature.issued = sum(feature.issued, issued);
-        feature.used = sum(feature.used, used);
-        feature
+    /// Adds the counts of one server or pool to a feature, and returns the feature unless the pool is ignored.
+    ///
+    /// Counted pools take precedence over uncounted ones, which are normally locked to one host. Both take precedence over
+    /// pools with an error, which grant nothing.
+    pub(super) fn add(&mut self, name: &str, issued: Option<u64>, used: Option<u64>) -> Option<&mut Feature> {
+        let feature = self.features.entry(name.to_owned()).or_default();
+        match (issued.is_some(), used.is_some()).cmp(&(feature.issued.is_some(), feature.used.is_some())) {
+            Ordering::Less => return None,
+            Ordering::Greater => *feature = Feature { issued, used, ..Feature::default() },
+            Ordering::Equal => {
+                feature.issued = sum(feature.issued, issued);
+                feature.used = sum(feature.used, used);
+            }
+        }
+        Some(feature)
     }
 
     /// Fails unless the usage of at least one feature is known.
@@ -52,7 +98,8 @@ impl Status {
         if self.features.values().any(|feature| feature.used.is_some()) {
             Ok(self)
         } else {
-            Err(self.outage.unwrap_or_else(|| "the output has no feature with a count".to_owned()))
+            let unclear = self.unclear.first().map(|line| format!("cannot parse the line `{line}`"));
+            Err(self.outage.or(unclear).unwrap_or_else(|| "the output has no feature with a count".to_owned()))
         }
     }
 }

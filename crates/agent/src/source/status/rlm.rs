@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::output::{Status, add_expiry, expiry};
+use quartermaster_types::api::{FeatureHolder, Holding};
+
+use super::output::{Status, add_expiry, expiry, holder};
 
 /// Parses the output of `rlmstat -a`. The pools of a product are added up, whatever their versions.
 ///
 /// # Errors
-/// Fails if the counts of a pool are not understood, or if there is no pool.
+/// Fails if no pool is understood.
 pub fn parse(text: &str) -> Result<Status, String> {
     let mut status = Status::default();
     // A server that is named twice is printed twice, and must be counted once.
     let (mut sections, mut is_repeat) = (BTreeSet::new(), false);
-    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
     while let Some(line) = lines.next() {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         match words[..] {
@@ -21,15 +23,21 @@ pub fn parse(text: &str) -> Result<Status, String> {
             _ if is_repeat => {}
             ["rlmutil" | "rlmstat", ..] => {}
             [name, version] | [name, version, "pool:", _] if is_version(version) => {
-                let counts = lines.next().unwrap_or_default();
-                add_pool(&mut status, name, counts).ok_or_else(|| format!("cannot parse the counts of {name}"))?;
-            }
-            [name, version, ..] if is_version(version) && version.ends_with(':') => {
-                if let (Some(feature), Some((host, seats))) = (status.features.get_mut(name), holder(line)) {
-                    feature.add_holder(host, seats);
+                let counts = lines.peek().copied().unwrap_or_default();
+                if add_pool(&mut status, name, counts).is_some() {
+                    lines.next();
+                } else {
+                    status.add(name, None, None);
+                    status.unclear.push(format!("{line}: {counts}"));
                 }
             }
-            ["count:" | "UNCOUNTED,", ..] => return Err(format!("cannot find the product of the line `{line}`")),
+            [name, version, ..] if is_version(version) && version.ends_with(':') => {
+                match (status.features.get_mut(name), checkout(line)) {
+                    (Some(feature), Some(holder)) => feature.holders.push(holder),
+                    _ => status.unclear.push(line.to_owned()),
+                }
+            }
+            ["count:" | "UNCOUNTED,", ..] => status.unclear.push(line.to_owned()),
             _ => {}
         }
     }
@@ -54,17 +62,20 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
         date => Some(expiry(date?.trim())?),
     };
     let used = in_use.saturating_add(reserved).min(issued.unwrap_or(u64::MAX)).max(in_use);
-    let feature = status.add(name, issued, Some(used));
+    let Some(feature) = status.add(name, issued, Some(used)) else { return Some(()) };
+    // The output does not say whom the reservations are for.
+    feature.holders.extend((used > in_use).then(|| holder(Holding::Reserved, "RLM", used - in_use)));
     if let Some(last_day) = last_day {
         add_expiry(&mut feature.expiries, last_day, issued);
     }
     Some(())
 }
 
-/// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`, and returns the host and its unreserved seats.
-fn holder(line: &str) -> Option<(&str, u64)> {
-    let (front, _start) = line.rsplit_once(" at ")?;
+/// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`. Only its unreserved seats are counted.
+fn checkout(line: &str) -> Option<FeatureHolder> {
+    let (front, start) = line.split_once(": ")?.1.rsplit_once(" at ")?;
     let (names, counts) = front.trim_end().rsplit_once(' ')?;
-    let host = names.rsplit_once('@')?.1.split([' ', '(']).next()?;
-    Some((host, counts.split_once('/')?.0.parse().ok()?))
+    let (user, host) = names.rsplit_once('@')?;
+    let holder = holder(Holding::CheckedOut, host.split([' ', '(']).next()?, counts.split_once('/')?.0.parse().ok()?);
+    Some(FeatureHolder { user: user.to_owned(), since: start.split('(').next()?.trim().to_owned(), ..holder })
 }

@@ -7,8 +7,8 @@ use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
     account, agent, attention, audit, backup, cluster, forecast, gate, headroom, history, journal, license, oidc,
-    openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, statement, usage,
-    user_group,
+    openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, source_feature,
+    statement, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -306,6 +306,14 @@ pub static ROUTES: &[Route] = &[
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())
         .query(&["from", "to", "meter"]),
+    sync_route("GET", "/api/v1/source-features", VIEW, source_feature::features)
+        .operation("listSourceFeatures", "List the features of FlexNet, RLM and similar sources, the fullest first")
+        .response(page::<schema::SourceFeature>())
+        .query(&["limit", "after", "all", "source", "feature", "search"]),
+    sync_route("GET", "/api/v1/source-holders", VIEW, source_feature::holders)
+        .operation("listSourceHolders", "List the checkouts, reservations and queued requests of those features")
+        .response(page::<schema::SourceHolder>())
+        .query(&["limit", "after", "all", "source", "feature", "search"]),
     sync_route("GET", "/api/v1/source-licenses", VIEW, source::licenses)
         .operation("listSourceLicenses", "List the licenses of all sources, deduplicated, with their usage")
         .response(page::<schema::WatchedLicense>())

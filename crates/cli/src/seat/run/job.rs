@@ -36,6 +36,8 @@ pub(super) struct Job {
     exit: Option<(Outcome, Instant)>,
     /// A terminating signal that came too late for the program, and so applies to `seat run` itself.
     late_signal: Option<i32>,
+    /// True once any terminating signal has arrived.
+    was_cancelled: bool,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
     /// The processes that we have sent SIGSTOP.
@@ -62,6 +64,7 @@ impl Job {
             terminating,
             exit: None,
             late_signal: None,
+            was_cancelled: false,
             group_terminated: None,
             paused: BTreeSet::new(),
         })
@@ -118,11 +121,19 @@ impl Job {
         }
     }
 
-    /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
-    pub(super) fn finish(mut self, failure: Option<Outcome>) -> Outcome {
+    pub(super) fn handle_pending_signals(&mut self) {
         for received in self.relay.drain() {
             self.handle(&received);
         }
+    }
+
+    /// Returns the program's exit code, unless somebody has asked the job to stop.
+    pub(super) fn own_exit_code(&self) -> Option<u8> {
+        self.exit.filter(|_| !self.was_cancelled).map(|(outcome, _)| outcome.code())
+    }
+
+    /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
+    pub(super) fn finish(self, failure: Option<Outcome>) -> Outcome {
         if self.late_signal == Some(SIGINT) {
             return Outcome::Interrupted;
         }
@@ -131,6 +142,7 @@ impl Job {
 
     fn handle(&mut self, received: &Received) {
         let Received { signal, reached_group } = *received;
+        self.was_cancelled |= self.terminating.contains(&signal);
         if signal == SIGTERM {
             self.group_terminated = reached_group.or(self.group_terminated);
         }

@@ -17,16 +17,17 @@ mod relay;
 mod seats;
 mod wrapper;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures_util::future::join_all;
-use quartermaster_client::{Client, Seat, SeatRequest};
+use quartermaster_client::{Client, JobEnd, Seat, SeatRequest};
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use rustix::io::Errno;
 use rustix::process::{self, Pid};
@@ -47,7 +48,7 @@ use crate::{Context, Failure, runtime};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster seat run sim --wait 2h -- ./solve input
-  quartermaster seat run sim cad --wait 2h -- ./optimize design
+  quartermaster seat run base hpc=28 --wait 2h --requeue-on 3 -- ./optimize design
   quartermaster seat run sim --wait 2h --workers 4 --grace 1h -- make test
   quartermaster seat run sim --issuer vendor.pem.pub --released 2027-03-01 -- ./solve input
 
@@ -69,14 +70,9 @@ const MAX_NOTICE: Duration = Duration::from_secs(30);
 const MAX_RELEASE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 /// Contains the wrapper's process id. It is set only for the supervisor.
 const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
-/// Variables that are removed from the job's environment.
-const HIDDEN_VARIABLES: [&str; 5] = [
-    WRAPPER_VARIABLE,
-    "QUARTERMASTER_USER",
-    "QUARTERMASTER_PASSWORD_FILE",
-    "QUARTERMASTER_TOKEN_FILE",
-    "QUARTERMASTER_ID_TOKEN_FILE",
-];
+/// Variables that are removed from the job's environment, unless the program is another `seat run`.
+const CREDENTIAL_VARIABLES: [&str; 4] =
+    ["QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE", "QUARTERMASTER_ID_TOKEN_FILE"];
 /// Variables in which schedulers and CI systems pass a job's id.
 const JOB_ID_VARIABLES: [&str; 6] =
     ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
@@ -84,7 +80,8 @@ const JOB_ID_VARIABLES: [&str; 6] =
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Run {
-    /// Seat types; the program gets one seat of each [default: the first type that has a free seat for you]
+    /// Seat types; the program gets one seat of each, and NAME=COUNT sets --workers for one type [default: the first
+    /// type that has a free seat for you]
     #[arg(value_name = "NAME")]
     name: Vec<String>,
     #[command(flatten)]
@@ -98,6 +95,12 @@ pub(crate) struct Run {
     /// How long child processes may keep running after the program exits, before they get SIGTERM
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "5s")]
     linger: Duration,
+    /// Exit codes with which the program says that it got no license; the job then returns to its place in the queue
+    #[arg(long, value_name = "CODE", value_delimiter = ',', requires = "wait", value_parser = clap::value_parser!(u8).range(1..))]
+    requeue_on: Vec<u8>,
+    /// How often a job may return to the queue
+    #[arg(long, value_name = "N", default_value_t = 10, requires = "requeue_on")]
+    max_requeues: u16,
     #[command(flatten)]
     vendor: Vendor,
     /// The program and its arguments, which are not interpreted by a shell
@@ -173,8 +176,9 @@ impl Run {
 
     /// Returns one request for each seat type, in the order of the command line.
     fn requests(&self, wrapper: Pid) -> Result<Vec<SeatRequest>, Failure> {
+        let types: Vec<(&str, Option<u64>)> = self.name.iter().map(|text| type_and_amount(text)).collect();
         let mut seen = BTreeSet::new();
-        if let Some(name) = self.name.iter().find(|name| !seen.insert(*name)) {
+        if let Some((name, _)) = types.iter().find(|(name, _)| !seen.insert(*name)) {
             // Two jobs that each hold one seat of a type, and wait for a second one, could deadlock.
             return Err(Failure::usage(format!("seat type {name} is specified more than once")));
         }
@@ -188,23 +192,53 @@ impl Run {
         if self.name.is_empty() {
             return Ok(vec![request]);
         }
-        let for_type = |name: &String| {
+        let for_type = |(name, amount): (&str, Option<u64>)| {
             let mut request = request.clone();
-            request.product = Some(name.clone());
+            request.product = Some(name.to_owned());
+            request.workers = amount.or(request.workers);
             request
         };
-        Ok(self.name.iter().map(for_type).collect())
+        Ok(types.into_iter().map(for_type).collect())
     }
 
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
         let client = context.client.connect()?.with_random_start();
-        let requests = self.requests(wrapper)?;
+        let mut requests = self.requests(wrapper)?;
         let client = client.expecting_seats(&requests);
         messages::show_client_warnings();
-        let mut signals = Signals::new(&FORWARDED)?;
-        signals.add(&[SIGCHLD]).map_err(signals::cannot_handle)?;
+        let mut signals = handled_signals()?;
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
+        let group = processes::group_of(process::getpid());
 
+        for requeue in 1..=self.max_requeues {
+            let (outcome, next_signals) =
+                self.attempt(context, &client, &mut requests, (signals, wrapper), true).await?;
+            let Some(next_signals) = next_signals else { return Ok(outcome) };
+            signals = next_signals;
+            let code = outcome.code();
+            messages::say(&format!(
+                "the program got no license (exit code {code}); queueing again ({requeue} of {})",
+                self.max_requeues
+            ));
+            // The program must start in the wrapper's process group again.
+            if let Err(error) = process::setpgid(None, group) {
+                messages::say(&format!("warning: cannot rejoin the job's process group: {error}"));
+            }
+        }
+        Ok(self.attempt(context, &client, &mut requests, (signals, wrapper), false).await?.0)
+    }
+
+    /// Waits for the seats and runs the program once. If the job is to queue again, also returns the signals for the next
+    /// attempt, which are collected from the moment that the program has ended.
+    async fn attempt(
+        &self,
+        context: &Context,
+        client: &Client,
+        requests: &mut [SeatRequest],
+        (mut signals, wrapper): (Signals, Pid),
+        may_requeue: bool,
+    ) -> Result<(Outcome, Option<Signals>), RunError> {
+        let started = Instant::now();
         let cancel = CancellationToken::new();
         let mut cancelled_by = None;
         let watch_signals = async {
@@ -215,15 +249,19 @@ impl Run {
         let taken = tokio::select! {
             biased;
             never = watch_signals => never,
-            taken = seats::take_all(&client, &requests, &cancel) => taken,
+            taken = seats::take_all(client, requests, &cancel) => taken,
         };
         if let Some(signal) = cancelled_by {
             seats::release_all(taken.unwrap_or_default()).await;
-            return Ok(Outcome::from_signal(signal));
+            return Ok((Outcome::from_signal(signal), None));
         }
         let seats = taken?;
+        for request in &mut *requests {
+            request.wait = request.wait.map(|wait| wait.saturating_sub(started.elapsed()));
+        }
+
         match Job::start(|| self.spawn(context, &seats), signals, wrapper) {
-            Ok(job) => Ok(self.run_job(job, &client, requests, seats).await),
+            Ok(job) => Ok(self.run_job(job, client, requests.to_vec(), seats, may_requeue).await),
             Err(error) => {
                 seats::release_all(seats).await;
                 let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
@@ -236,8 +274,11 @@ impl Run {
     /// Starts the program. Like `execvp`, it lets the shell run a script that has no `#!` line.
     fn spawn(&self, context: &Context, seats: &[Seat]) -> io::Result<Pid> {
         let spawn = |command: &mut Command| {
-            for name in HIDDEN_VARIABLES {
-                command.env_remove(name);
+            command.env_remove(WRAPPER_VARIABLE);
+            if !is_seat_run(&self.program) {
+                for name in CREDENTIAL_VARIABLES {
+                    command.env_remove(name);
+                }
             }
             command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
             platform::spawn_program(command.envs(seats::variables(seats)))
@@ -251,17 +292,36 @@ impl Run {
     }
 
     /// Holds the seats until the last process of the job has exited, then returns them.
-    async fn run_job(&self, mut job: Job, client: &Client, requests: Vec<SeatRequest>, seats: Vec<Seat>) -> Outcome {
+    async fn run_job(
+        &self,
+        mut job: Job,
+        client: &Client,
+        requests: Vec<SeatRequest>,
+        seats: Vec<Seat>,
+        may_requeue: bool,
+    ) -> (Outcome, Option<Signals>) {
         let notice = seats.iter().map(|seat| seats::lease(seat) / 2).fold(MAX_NOTICE, Duration::min);
         let holder = Holder {
             client,
             on_loss: self.on_loss,
             control: watch::Sender::new(Control::default()),
             job_ended: CancellationToken::new(),
+            end: Cell::default(),
         };
+        let mut next_signals = None;
         let hold = join_all(requests.into_iter().zip(seats).map(|(request, seat)| holder.hold(request, seat)));
         let run = async {
             job.wait(holder.control.subscribe(), self.linger, notice).await;
+            match job.own_exit_code() {
+                Some(0) => holder.end.set(Some(JobEnd::Succeeded)),
+                Some(code)
+                    if may_requeue && self.requeue_on.contains(&code) && holder.control.borrow().stop_by.is_none() =>
+                {
+                    holder.end.set(Some(JobEnd::Refused));
+                    next_signals = handled_signals().ok();
+                }
+                Some(_) | None => {}
+            }
             holder.job_ended.cancel();
             job.wait_for_late_signal().await;
             sleep(MAX_RELEASE_AFTER_SIGNAL).await;
@@ -272,8 +332,40 @@ impl Run {
             () = run => {}
         }
         let is_lost = holder.control.borrow().stop_by.is_some();
-        job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT)))
+        job.handle_pending_signals();
+        let next_signals = next_signals.filter(|_| job.own_exit_code().is_some());
+        (job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT))), next_signals)
     }
+}
+
+/// Splits `NAME=COUNT`. Any other text is the name of a type.
+fn type_and_amount(text: &str) -> (&str, Option<u64>) {
+    match text.rsplit_once('=').map(|(name, amount)| (name, amount.parse())) {
+        Some((name, Ok(amount))) => (name, Some(amount)),
+        Some((_, Err(_))) | None => (text, None),
+    }
+}
+
+/// Returns true if a command line starts `seat run` of this very executable.
+fn is_seat_run(command: &[OsString]) -> bool {
+    let [program, first, second, ..] = command else { return false };
+    if first != "seat" || second != "run" {
+        return false;
+    }
+
+    let path = if program.as_encoded_bytes().contains(&b'/') {
+        ".".into()
+    } else {
+        std::env::var_os("PATH").unwrap_or_default()
+    };
+    let found = std::env::split_paths(&path).find_map(|folder| folder.join(program).canonicalize().ok());
+    found.is_some() && found == std::env::current_exe().and_then(|own| own.canonicalize()).ok()
+}
+
+fn handled_signals() -> Result<Signals, Failure> {
+    let mut signals = Signals::new(&FORWARDED)?;
+    signals.add(&[SIGCHLD]).map_err(signals::cannot_handle)?;
+    Ok(signals)
 }
 
 /// Waits for a signal that cancels the wait for a seat. The wrapper's death counts as one.

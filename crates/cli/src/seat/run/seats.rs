@@ -1,11 +1,12 @@
 //! Checks out the seats for a job, holds them while the job runs, and returns them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use futures_util::future::{join_all, select_all};
-use quartermaster_client::{Client, Loss, LossReason, Seat, SeatError, SeatRequest};
+use quartermaster_client::{Client, JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -85,8 +86,12 @@ pub(super) async fn release_all(seats: Vec<Seat>) {
 }
 
 async fn release(seat: Seat) {
+    release_after(seat, None).await;
+}
+
+async fn release_after(seat: Seat, end: Option<JobEnd>) {
     let id = seat.details().seat;
-    if let Err(error) = seat.release().await {
+    if let Err(error) = seat.release_after(end).await {
         say(&format!("warning: cannot return seat {id}, which will be freed when its lease expires: {error}"));
     }
 }
@@ -119,6 +124,8 @@ pub(super) struct Holder<'a> {
     pub(super) on_loss: OnLoss,
     pub(super) control: watch::Sender<Control>,
     pub(super) job_ended: CancellationToken,
+    /// How the job has ended, if that says anything about its seats.
+    pub(super) end: Cell<Option<JobEnd>>,
 }
 
 impl Holder<'_> {
@@ -141,7 +148,7 @@ impl Holder<'_> {
             seat = replacement;
             say(&format!("the program now holds seat {}", seat.details().seat));
         }
-        release(seat).await;
+        release_after(seat, self.end.get()).await;
     }
 
     async fn queue_again(&self, request: &SeatRequest, lost: Seat) -> Option<Seat> {

@@ -2,7 +2,7 @@
 
 use super::oidc::{OidcCommand, OidcRefusal};
 use super::right::has_right;
-use super::user::{Credential, Right, TokenKind, UserCommand};
+use super::user::{Credential, NO_PASSWORD, Right, TokenKind, UserCommand};
 use crate::domain::command::{CommandKind, Intent};
 use crate::domain::event::Event;
 use crate::domain::evolve;
@@ -14,6 +14,11 @@ use crate::domain::state::State;
 fn local_administrators(state: &State) -> impl Iterator<Item = &Name> {
     let is_full = |name: &&Name| Right::ALL.iter().rev().all(|right| has_right(state, name, *right));
     state.accounts.users.keys().filter(|name| state.accounts.oidc.person(name).is_none()).filter(is_full)
+}
+
+/// Returns true if an account has no password, or has trust rules, in which case probably nobody knows its password.
+fn is_for_machines(state: &State, name: &Name) -> bool {
+    state.accounts.users[name].password == NO_PASSWORD || state.accounts.oidc.trust.contains_key(name)
 }
 
 /// Returns true if the actor has shown that they know their password.
@@ -45,12 +50,10 @@ pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, event
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
 
-    // An account with trust rules is meant for jobs, and probably nobody knows its password. It does not replace one
-    // without them, but is itself protected if there is no other.
-    let has_known_password = |name: &&Name| {
-        !after.accounts.oidc.trust.contains_key(*name) || (**name == intent.actor.user && used_password(state, intent))
-    };
-    let best = local_administrators(state).find(|name| !state.accounts.oidc.trust.contains_key(*name));
+    // An account for machines does not replace another one, but is itself protected if there is no other.
+    let has_known_password =
+        |name: &&Name| !is_for_machines(&after, name) || (**name == intent.actor.user && used_password(state, intent));
+    let best = local_administrators(state).find(|name| !is_for_machines(state, name));
     let Some(user) = best.or_else(|| local_administrators(state).next()) else { return Ok(()) };
     if local_administrators(&after).any(|name| best.is_none() || has_known_password(&name)) {
         return Ok(());

@@ -62,7 +62,8 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::ForgetSlave { .. }
         | Command::Source(SourceCommand::Forget { .. }) => Needs::Right(Right::EditPools),
         Command::ReportUsage { .. }
-        | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. }) => {
+        | Command::Source(SourceCommand::Report { .. } | SourceCommand::Assess { .. } | SourceCommand::Count { .. })
+        | Command::Source(SourceCommand::Amend { .. } | SourceCommand::Survey { .. }) => {
             Needs::Right(Right::ReportUsage)
         }
         Command::Gate(command) if command.kind() == CommandKind::CheckInAgent => Needs::Right(Right::ReportUsage),
@@ -111,7 +112,7 @@ fn needs_of_seat(state: &State, command: &SeatCommand) -> Needs {
         | SeatCommand::Claim { .. }
         | SeatCommand::Borrow { .. } => Needs::Right(Right::TakeSeats),
         // Users who lost the right to take seats may still return the ones they hold.
-        SeatCommand::Return { id } => match state.seats.holder_of(*id) {
+        SeatCommand::Return { id } | SeatCommand::Finish { id, .. } => match state.seats.holder_of(*id) {
             Some(user) => Needs::Self_(user.clone(), Right::TakeSeats),
             None => Needs::Right(Right::TakeSeats),
         },
@@ -119,6 +120,7 @@ fn needs_of_seat(state: &State, command: &SeatCommand) -> Needs {
         | SeatCommand::Reserve { .. }
         | SeatCommand::SetRules { .. }
         | SeatCommand::Bind { .. }
+        | SeatCommand::BindReserved { .. }
         | SeatCommand::Unbind { .. } => Needs::Right(Right::ManageSeats),
     }
 }

@@ -114,10 +114,13 @@ pub struct Role {
     pub builtin: bool,
 }
 
+/// Stands in for the hash of an account that was created without a password (since rules version 9).
+pub const NO_PASSWORD: &str = "!";
+
 /// An account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// argon2id hash in PHC form; empty for a person who signs in through a provider.
+    /// argon2id hash in PHC form, or [`NO_PASSWORD`]; empty for a person who signs in through a provider.
     pub password: Name,
     /// Incremented whenever the password, the roles or `disabled` change, which invalidates cached verifications.
     pub password_version: u64,

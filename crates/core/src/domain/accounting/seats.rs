@@ -12,6 +12,7 @@ use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::seat::Session;
 use crate::domain::seat::event::SeatEvent;
+use crate::domain::seat::weight::Weight;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Moment};
 
@@ -72,8 +73,11 @@ impl OpenDay {
         for (seat_type, tally) in state.seats.tallies.iter().filter(|(_, tally)| tally.held > 0) {
             open.held.insert(seat_type.clone(), (tally.held, since));
         }
+        for (id, evidence) in &state.seats.evidence.sessions {
+            open.change(&state.seats.sessions[id].seat_type, since, signed(evidence.weight) - 1);
+        }
         for session in expired_by(state, since) {
-            open.change(&session.seat_type, since, -1);
+            open.change(&session.seat_type, since, -signed(state.seats.evidence.weight_of(session.id)));
             open.expired.insert(session.id);
         }
         open
@@ -84,30 +88,31 @@ impl OpenDay {
     fn change(&mut self, seat_type: &Name, at: Moment, by: i64) -> Moment {
         let (held, since) = self.held.entry(seat_type.clone()).or_insert((0, self.since));
         if *held > 0 && at > *since {
-            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at);
+            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at, Weight::ONE);
         }
         *held = held.saturating_add_signed(by);
         *since = at.max(*since);
         *since
     }
 
-    fn stop(&mut self, session: &Session, at: Moment) {
+    fn stop(&mut self, state: &State, session: &Session, at: Moment) {
         if self.expired.contains(&session.id) {
             return;
         }
-        let at = self.change(&session.seat_type, at, -1);
+        let weight = state.seats.evidence.weight_of(session.id);
+        let at = self.change(&session.seat_type, at, -signed(weight));
         let mut key = (session.seat_type.clone(), session.user.clone());
         if self.users.len() >= MAX_HOLDERS_PER_DAY && !self.users.contains_key(&key) {
             key.1 = Name::default();
         }
-        add(self.users.entry(key).or_default(), session.since.max(self.since), at);
+        add(self.users.entry(key).or_default(), session.since.max(self.since), at, weight);
     }
 
     /// Returns the day's seat time up to `end`.
     fn finish(mut self, state: &State, end: Moment) -> SeatTime {
         // After an outage, the day is closed before the ends of its sessions are recorded.
         for session in expired_by(state, end) {
-            self.stop(session, session.ends);
+            self.stop(state, session, session.ends);
             self.expired.insert(session.id);
         }
         for seat_type in self.held.clone().keys() {
@@ -116,7 +121,13 @@ impl OpenDay {
         let mut users: BTreeMap<(&Name, &Name), u64> =
             self.users.iter().map(|(key, ms)| ((&key.0, &key.1), *ms)).collect();
         for session in state.seats.sessions.values().filter(|session| !self.expired.contains(&session.id)) {
-            add(users.entry((&session.seat_type, &session.user)).or_default(), session.since.max(self.since), end);
+            let weight = state.seats.evidence.weight_of(session.id);
+            add(
+                users.entry((&session.seat_type, &session.user)).or_default(),
+                session.since.max(self.since),
+                end,
+                weight,
+            );
         }
 
         let licensed = Entitlement::today(state).seats().into_iter().filter(|(_, seats)| *seats > 0);
@@ -139,8 +150,12 @@ impl OpenDay {
     }
 }
 
-fn add(sum: &mut u64, from: Moment, to: Moment) {
-    *sum = sum.saturating_add(to.0.saturating_sub(from.0));
+fn add(sum: &mut u64, from: Moment, to: Moment, weight: Weight) {
+    *sum = sum.saturating_add(to.0.saturating_sub(from.0).saturating_mul(weight.seats()));
+}
+
+fn signed(weight: Weight) -> i64 {
+    i64::try_from(weight.seats()).unwrap_or(i64::MAX)
 }
 
 fn groups_of(state: &State, user: &Name) -> Vec<Name> {
@@ -170,10 +185,18 @@ pub(in crate::domain) fn adopt(state: &mut State) {
 pub(in crate::domain) fn measure(state: &mut State, event: &SeatEvent) {
     let Some(mut open) = state.accounting.open.take() else { return };
     if let SeatEvent::Taken { session, .. } = event {
-        Arc::make_mut(&mut open).change(&session.seat_type, state.now, 1);
+        Arc::make_mut(&mut open).change(
+            &session.seat_type,
+            state.now,
+            signed(state.seats.evidence.weight_of_new(session)),
+        );
     } else if let SeatEvent::Ended { ids, .. } = event {
         for session in ids.iter().filter_map(|id| state.seats.sessions.get(id)) {
-            Arc::make_mut(&mut open).stop(session, if session.is_alive(state) { state.now } else { session.ends });
+            Arc::make_mut(&mut open).stop(
+                state,
+                session,
+                if session.is_alive(state) { state.now } else { session.ends },
+            );
         }
     }
     state.accounting.open = Some(open);

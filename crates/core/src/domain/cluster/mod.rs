@@ -155,6 +155,9 @@ pub(super) fn upgraded(state: &mut State, rules: u32) {
     if rules.has_covers() && !before.has_covers() {
         cover::adopt(state);
     }
+    if rules.needs_seat_evidence() && !before.needs_seat_evidence() {
+        super::seat::evidence::adopt(state);
+    }
 }
 
 /// Decides [`Command::AdoptRules`] as the first release does: only the rules that it already has are accepted.

@@ -89,7 +89,9 @@ impl<'a> Likeness<'a> {
                 Some(Event::LockedOut { user, .. }) => {
                     Some(Likeness::LockedOut(Some(user).filter(|user| state.accounts.users.contains_key(*user))))
                 }
-                Some(Event::Source(SourceEvent::Described { source, .. })) => Some(Likeness::Described(source)),
+                Some(Event::Source(SourceEvent::Described { source, .. } | SourceEvent::Amended { source, .. })) => {
+                    Some(Likeness::Described(source))
+                }
                 Some(_) => None,
             },
             Outcome::Counted(_) => None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, binding, cover, history, outage, proofs, queue};
+use super::{QueueEntry, Session, binding, cover, evidence, history, outage, principals, proofs, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
 use crate::domain::rules::Rules;
@@ -26,7 +26,16 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     proofs::remember(state, event);
     accounting::seats::measure(state, event);
     match event {
-        SeatEvent::Taken { session, hash } => put_token(state, session, 1, *hash),
+        SeatEvent::Taken { session, hash } => {
+            put_token(state, session, 1, *hash);
+            // `fold` does this for a client that has waited, because its queue entry lists its principals.
+            if state.seats.evidence.types.contains_key(&session.seat_type)
+                && !state.seats.queue_entries.contains_key(&session.id)
+            {
+                let who = principals(state, &session.user);
+                evidence::session_starting(Arc::make_mut(&mut state.seats), session, &who);
+            }
+        }
         SeatEvent::Claimed { id, token, version, hash, until } => {
             if let Some(session) = state.seats.sessions.get(id) {
                 let session = Session { token: Some(*token), ends: *until, ..(**session).clone() };
@@ -46,7 +55,13 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
             account::tokens_ended(state, &tokens);
         }
         SeatEvent::Extended { leases, next } => outage::extended(state, leases, *next),
+        SeatEvent::Bound { seat_type, .. } if state.rules.needs_seat_evidence() => {
+            Arc::make_mut(&mut state.seats).evidence.types.entry(seat_type.clone()).or_default();
+        }
         SeatEvent::Queued { .. }
+        | SeatEvent::Assessed { .. }
+        | SeatEvent::Finished { .. }
+        | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::Reserved { .. }
         | SeatEvent::RulesSet { .. }
         | SeatEvent::Bound { .. }
@@ -112,6 +127,7 @@ pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     }
     proofs::forget_ended(state);
     binding::forget_former(state);
+    evidence::forget_old_places(state);
     if !state.seats.days.is_empty() {
         history::drop_old_days(Arc::make_mut(&mut state.seats), today);
     }
@@ -147,6 +163,19 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
         SeatEvent::Unbound { seat_type } => binding::unbound(seats, seat_type),
         SeatEvent::Counted { seat_type, count } => binding::counted(seats, seat_type, *count, now),
         SeatEvent::CountExpired { seat_type } => binding::expired(seats, seat_type),
+        SeatEvent::Assessed { seat_type, count, assessment } => {
+            seats.evidence.assessed(seat_type, count.issued, assessment);
+            binding::counted(seats, seat_type, *count, now);
+        }
+        SeatEvent::Finished { id, ending } => {
+            if let Some(session) = seats.sessions.get(id) {
+                seats.evidence.finished(session, *ending, now);
+            }
+        }
+        SeatEvent::ReservationsNamed { seat_type, reservations } => {
+            seats.evidence.reservations_named(seat_type, reservations);
+            update_ready(seats, seat_type);
+        }
         // `evolve` handles this event, because it also changes tokens.
         SeatEvent::Extended { .. } => {}
     }
@@ -156,9 +185,16 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     let seat_type = &session.seat_type;
     let queue_entry = seats.queue_entries.get(&session.id).cloned();
     match &queue_entry {
-        Some(entry) => leave_queue(seats, entry),
-        None => count_in(seats, &session.user, seat_type, &session.address, session.id),
+        Some(entry) => {
+            leave_queue(seats, entry);
+            evidence::session_starting(seats, session, &entry.principals);
+        }
+        None => {
+            count_in(seats, &session.user, seat_type, &session.address, session.id);
+            seats.evidence.use_place(seat_type, &session.user, &session.client);
+        }
     }
+
     let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held += 1;
     tally.workers += session.workers;
@@ -169,6 +205,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
         reservation.used += 1;
         tally.held_back -= before - reservation.left();
     }
+
     if let Some(token) = session.token {
         seats.tokens.insert(token, session.id);
     }
@@ -188,6 +225,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
 
 fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
     let seat_type = &entry.seat_type;
+    seats.evidence.use_place(seat_type, &entry.user, &entry.client);
     seats.insert_queue_entry(Arc::new(entry.clone()));
     seats.tallies.entry(seat_type.clone()).or_default().waiting += 1;
     seats.last = seats.last.max(entry.id);
@@ -202,6 +240,7 @@ fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
     seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
     seats.queue.remove(&(seat_type.clone(), entry.rank, id));
+    seats.queue_by_size.remove(&(seat_type.clone(), entry.need.least, entry.rank, id));
     decrement(&mut seats.queue_blocks, queue::block_of(entry));
     for principal in &entry.principals {
         seats.reservation_queues.remove(&(seat_type.clone(), principal.clone(), entry.rank, id));
@@ -271,18 +310,20 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
         (true, pace) => (pace.saturating_mul(PACE - 1).saturating_add(gap) / PACE).max(1),
     };
     tally.last_freed = now;
-    give_up_reservation(seats, &session);
+    if let Some(principal) = &session.reservation {
+        give_up_reservation(seats, seat_type, principal, 1);
+    }
+    evidence::session_ended(seats, &session, now);
     forget_unlicensed(seats, seat_type);
     update_ready(seats, seat_type);
 }
 
-fn give_up_reservation(seats: &mut Seats, session: &Session) {
-    let Some(principal) = &session.reservation else { return };
-    let key = (session.seat_type.clone(), principal.clone());
+pub(super) fn give_up_reservation(seats: &mut Seats, seat_type: &Name, principal: &Principal, count: u64) {
+    let key = (seat_type.clone(), principal.clone());
     let Some(reservation) = seats.reservations.get_mut(&key) else { return };
     let before = reservation.left();
-    reservation.used -= 1;
-    seats.tallies.entry(session.seat_type.clone()).or_default().held_back += reservation.left() - before;
+    reservation.used -= count;
+    seats.tallies.entry(seat_type.clone()).or_default().held_back += reservation.left() - before;
     if reservation.seats == 0 && reservation.used == 0 {
         seats.reservations.remove(&key);
     }
@@ -382,6 +423,7 @@ impl Seats {
         count_in(self, &entry.user, &entry.seat_type, &entry.address, entry.id);
         self.deadlines.insert((entry.ends, entry.id));
         self.queue.insert((entry.seat_type.clone(), entry.rank, entry.id));
+        self.queue_by_size.insert((entry.seat_type.clone(), entry.need.least, entry.rank, entry.id));
         *self.queue_blocks.entry(queue::block_of(&entry)).or_default() += 1;
         for principal in &entry.principals {
             self.reservation_queues.insert((entry.seat_type.clone(), principal.clone(), entry.rank, entry.id));

@@ -4,11 +4,12 @@
 //! number of that server's seats that it needs, here called tokens. A checkout is granted if
 //!
 //! ```text
-//! tokens held + tokens requested + outside + spare <= issued
+//! tokens held + tokens requested + outside + spare + withheld <= issued
 //! ```
 //!
 //! `outside` is the part of the server's usage that no session explains. It is computed per host at each reading,
-//! because a session starts before its program checks out and ends after the program has checked in.
+//! because a session starts before its program checks out and ends after the program has checked in. For
+//! `withheld`, see [`evidence`](super::evidence).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name, Set, check_new_name, check_range, check_text, shortened};
 use crate::domain::refusal::Refusal;
 use crate::domain::source::{Description, MAX_TEXT_CHARS, Meter, Reading, check_count};
+use crate::domain::source_survey::{Holding, holders_of};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
@@ -38,7 +40,9 @@ pub const MAX_INTERVAL_MS: u64 = 180_000;
 /// Maximum number of pairs of a feature and a host in one reading.
 pub const MAX_HOSTS_PER_READING: usize = 10_000;
 /// Number of intervals after which a reading is stale.
-const VALID_INTERVALS: u64 = 3;
+pub(super) const VALID_INTERVALS: u64 = 3;
+/// Maximum number of a server's reservations that a binding names.
+const MAX_NAMED_RESERVATIONS: usize = 1_000;
 
 /// The feature that provides the seats of a type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,17 +94,10 @@ impl BoundType {
         self.count.filter(|count| self.is_current && now < count.until)
     }
 
-    /// Returns the number of tokens that can be granted while sessions hold `held`, ignoring reservations.
-    #[must_use]
-    pub fn free(&self, held: u64, now: Moment) -> u64 {
-        let taken = |count: Count| held.saturating_add(count.outside).saturating_add(self.binding.spare);
-        self.current(now).map_or(0, |count| count.issued.saturating_sub(taken(count)))
-    }
-
     /// Returns the largest number of tokens that one session can get. There is no maximum while the type has no seats
     /// at all, so that clients can wait for a first reading or a renewal.
-    pub(super) fn max_tokens(&self) -> u64 {
-        let usable = self.count.map_or(0, |count| count.issued.saturating_sub(self.binding.spare));
+    pub(super) fn max_tokens(&self, recently_issued: u64) -> u64 {
+        let usable = self.count.map_or(0, |count| count.issued.max(recently_issued).saturating_sub(self.binding.spare));
         if usable == 0 { u64::MAX } else { usable }
     }
 
@@ -119,8 +116,8 @@ pub struct Bindings {
     pub former: Set<Name>,
     /// The times at which current readings become stale. This field and the next are derived.
     deadlines: Set<(Moment, Name)>,
-    /// The tokens of sessions, by bound type and host.
-    tokens: Map<(Name, Name), u64>,
+    /// The sessions that have tokens, by bound type and host.
+    by_host: Set<(Name, Name, u64)>,
 }
 
 impl Bindings {
@@ -152,25 +149,43 @@ impl Bindings {
     }
 
     pub(super) fn session_started(&mut self, session: &Session) {
-        if let Some(key) = self.key_of(session) {
-            *self.tokens.entry(key).or_default() += session.workers;
-        }
+        self.by_host.extend(self.key_of(session));
     }
 
     pub(super) fn session_ended(&mut self, session: &Session) {
-        let Some(key) = self.key_of(session) else { return };
-        let left = self.tokens.remove(&key).unwrap_or(0).saturating_sub(session.workers);
-        self.tokens.extend((left > 0).then_some((key, left)));
+        if let Some(key) = self.key_of(session) {
+            self.by_host.remove(&key);
+        }
     }
 
-    fn key_of(&self, session: &Session) -> Option<(Name, Name)> {
+    fn key_of(&self, session: &Session) -> Option<(Name, Name, u64)> {
         let is_counted = self.types.contains_key(&session.seat_type) && session.workers > 0;
-        is_counted.then(|| (session.seat_type.clone(), host_key(&session.client)))
+        is_counted.then(|| (session.seat_type.clone(), host_key(&session.client), session.id))
+    }
+}
+
+impl Seats {
+    /// Returns the number of tokens of a bound type that can be granted, ignoring this cluster's reservations.
+    #[must_use]
+    pub fn free_tokens(&self, seat_type: &Name, now: Moment) -> u64 {
+        let Some(bound) = self.bindings.types.get(seat_type) else { return 0 };
+        let Some(count) = bound.current(now) else { return 0 };
+        let withheld = self.evidence.types.get(seat_type).map_or(0, |evidence| evidence.withheld);
+        [self.tally(seat_type).workers, count.outside, bound.binding.spare, withheld]
+            .into_iter()
+            .fold(count.issued, u64::saturating_sub)
+    }
+
+    /// Returns the sessions of a bound type on a host, oldest first. An unknown host has none.
+    pub(super) fn sessions_on(&self, seat_type: &Name, host: &Name) -> impl Iterator<Item = &Arc<Session>> {
+        let key = |id| (seat_type.clone(), host.clone(), id);
+        let keys = self.bindings.by_host.range(key(0)..=key(u64::MAX)).take_while(|(_, host, _)| !host.is_empty());
+        keys.filter_map(|(.., id)| self.sessions.get(id))
     }
 }
 
 /// Returns the form in which hosts are compared: the first word, in lowercase and without its domain.
-fn host_key(text: &str) -> Name {
+pub(super) fn host_key(text: &str) -> Name {
     let host = text.split_ascii_whitespace().next().unwrap_or_default();
     let is_address = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     let short = if is_address { host } else { host.split('.').next().unwrap_or(host) };
@@ -227,14 +242,36 @@ pub(super) fn bind(state: &State, seat_type: &Name, binding: &Binding) -> Result
     Ok(events)
 }
 
-/// Counts the source's last reading for a new binding. Its hosts were not stored, so all of its usage is outside.
+pub(super) fn bind_reserved(
+    state: &State,
+    seat_type: &Name,
+    binding: &Binding,
+    reservations: &[Name],
+) -> Result<Vec<Event>, Refusal> {
+    check_count("reservations of a binding", reservations.len(), MAX_NAMED_RESERVATIONS)?;
+    reservations.iter().try_for_each(|name| check_text("reservation", name, MAX_NAME_CHARS))?;
+
+    let mut events = bind(state, seat_type, binding)?;
+    if state.seats.evidence.types.get(seat_type).map_or(&[][..], |evidence| &evidence.usable) != reservations {
+        events.push(Event::Seat(SeatEvent::ReservationsNamed {
+            seat_type: seat_type.clone(),
+            reservations: reservations.to_vec(),
+        }));
+    }
+    Ok(events)
+}
+
+/// Counts the source's last reading for a new binding. Until the next one, all of its usage is outside.
 fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Event> {
     let source = state.sources.get(&binding.source)?;
     let issued = issued(meter_of(&source.description, &binding.feature)?);
     let series = source.series.get(&binding.feature).filter(|series| Some(series.at) == source.read)?;
     let until = series.at.plus_ms(VALID_INTERVALS * DEFAULT_INTERVAL_MS);
     let unmatched = state.seats.tally(seat_type).workers;
-    let count = Count { issued, outside: series.latest.min(MAX_SEATS_PER_TERM), unmatched, at: series.at, until };
+    let idle = holders_of(&source.survey.holders, &binding.feature)
+        .filter(|(holder, _)| holder.holding != Holding::CheckedOut);
+    let used = idle.map(|(_, seats)| seats).fold(series.latest, u64::saturating_add);
+    let count = Count { issued, outside: used.min(MAX_SEATS_PER_TERM), unmatched, at: series.at, until };
     Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
 }
 
@@ -287,8 +324,7 @@ pub(in crate::domain) fn counts(
             let sum = by_host.entry(host_key(host)).or_default();
             *sum = sum.saturating_add(*seats);
         }
-        by_host.remove("");
-        let ours = |host: Name| bindings.tokens.get(&(seat_type.clone(), host)).copied().unwrap_or(0);
+        let ours = |host: Name| state.seats.sessions_on(seat_type, &host).map(|session| session.workers).sum::<u64>();
         let matched: u64 = by_host.into_iter().map(|(host, seats)| seats.min(ours(host))).sum();
         let count = Count {
             issued,
@@ -312,6 +348,9 @@ pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
     let before = seats.bindings.types.get(seat_type).cloned();
     let is_new = before.is_none();
     let same = before.filter(|old| old.binding.source == binding.source && old.binding.feature == binding.feature);
+    if same.is_none() {
+        seats.evidence.reset(seat_type);
+    }
     let (count, is_current) = same.map_or((None, false), |old| (old.count, old.is_current));
     seats.bindings.former.remove(seat_type);
     // The rules of a type outlast it. Nobody can see them then, so a new type must not inherit them.
@@ -329,6 +368,7 @@ pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
 
 pub(super) fn unbound(seats: &mut Seats, seat_type: &Name) {
     seats.bindings.remove(seat_type);
+    seats.evidence.types.remove(seat_type);
     seats.bindings.former.insert(seat_type.clone());
     if seats.tally(seat_type).held > 0 {
         index_sessions(seats);
@@ -370,9 +410,9 @@ fn store(seats: &mut Seats, seat_type: &Name, bound: BoundType) {
     apply::update_ready(seats, seat_type);
 }
 
-/// Rebuilds the index of tokens by host.
+/// Rebuilds the index of sessions by host.
 pub(super) fn index_sessions(seats: &mut Seats) {
-    seats.bindings.tokens.clear();
+    seats.bindings.by_host.clear();
     if !seats.bindings.types.is_empty() {
         seats.sessions.values().for_each(|session| seats.bindings.session_started(session));
     }
@@ -391,6 +431,7 @@ pub(super) fn forget_former(state: &mut State) {
 pub(in crate::domain) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
     for (seat_type, bound) in state.seats.bindings.types.clone() {
         let count = bound.count.map(|count| Count { at: right(count.at), until: right(count.until), ..count });
+        Arc::make_mut(&mut state.seats).evidence.reset(&seat_type);
         store(Arc::make_mut(&mut state.seats), &seat_type, BoundType { count, is_current: false, ..bound });
     }
 }

@@ -2,9 +2,10 @@
 //! is never granted twice.
 
 use super::binding::BoundType;
+use super::bound_queue;
 use super::event::SeatEvent;
 use super::rules::{Principal, SeatRules};
-use super::state::Seats;
+use super::state::{Reservation, Seats};
 use super::types::SeatType;
 use super::{
     Checkout, MAX_QUEUE_LENGTH, MAX_QUEUE_LENGTH_BEFORE_RULES_9, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER,
@@ -118,6 +119,7 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
         Err(_) => {
             let ends = state.now.plus_ms(rules.place_ms);
             let since = state.now;
+            let id = seats.evidence.place_of(&seat_type, &user, &client).unwrap_or(id);
             let entry = QueueEntry { id, seat_type, user, address, client, need, rank, principals: who, since, ends };
             Ok(SeatEvent::Queued { entry: Box::new(entry) })
         }
@@ -214,7 +216,8 @@ fn tokens_of(request: &Checkout) -> Result<Need, Refusal> {
 
 /// Returns the largest number of workers that a client can wait for.
 pub(super) fn max_workers(seats: &Seats, seat_type: &SeatType) -> u64 {
-    seats.bindings.types.get(&seat_type.name).map_or(seat_type.workers, BoundType::max_tokens)
+    let recently_issued = seats.evidence.types.get(&seat_type.name).map_or(0, |evidence| evidence.peak_issued.value);
+    seats.bindings.types.get(&seat_type.name).map_or(seat_type.workers, |bound| bound.max_tokens(recently_issued))
 }
 
 /// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
@@ -228,6 +231,9 @@ fn allocate_behind_queue(
 ) -> Result<Allocation, Refusal> {
     let allocation = allocate(seats, seat_type, who, need, now)?;
     let first = match &allocation.reservation {
+        _ if seats.evidence.types.contains_key(&seat_type.name) => {
+            bound_queue::rank_ahead(seats, &seat_type.name, who, allocation.workers)
+        }
         Some(principal) => seats
             .reservation_queues
             .get_next(&(seat_type.name.clone(), principal.clone(), 0, 0))
@@ -288,8 +294,13 @@ fn allocate_tokens(
     bound.current(now).ok_or_else(|| bound.stale(&seat_type.name))?;
     let tally = seats.tally(&seat_type.name);
     let kept = reservation_of(seats, seat_type, who);
-    let unused = bound.free(tally.workers, now);
-    let free = unused.min(unused.saturating_sub(tally.held_back) + u64::from(kept.is_some()));
+    let unused = seats.free_tokens(&seat_type.name, now);
+    let own = if seats.evidence.types.contains_key(&seat_type.name) {
+        bound_queue::own(seats, &seat_type.name, who, Reservation::left)
+    } else {
+        u64::from(kept.is_some())
+    };
+    let free = unused.min(unused.saturating_sub(tally.held_back) + own);
     if tokens <= free {
         Ok(Allocation { workers: tokens, reservation: kept.cloned() })
     } else if tokens == 1 {
@@ -317,7 +328,9 @@ fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
         seat_type: seat_type.name.clone(),
         count: seat_type.count,
         held,
-        kept: tally.held_back + spare,
+        kept: tally.held_back
+            + spare
+            + seats.evidence.types.get(&seat_type.name).map_or(0, |evidence| evidence.withheld),
         waiting: tally.waiting,
     }
 }

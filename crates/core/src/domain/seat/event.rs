@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::binding::{Binding, Count};
+use super::evidence::{Assessment, Ending};
 use super::rules::{Principal, SeatRules};
 use super::{QueueEntry, Session};
 use crate::domain::name::{Hash, Name};
@@ -108,4 +109,10 @@ pub enum SeatEvent {
     Counted { seat_type: Name, count: Count },
     /// The last reading of a bound type became stale.
     CountExpired { seat_type: Name },
+    /// Like `Counted`. This and all later variants exist since rules version 9.
+    Assessed { seat_type: Name, count: Count, assessment: Box<Assessment> },
+    /// The job of a session has ended in this way. The session ends with the next event.
+    Finished { id: u64, ending: Ending },
+    /// The jobs of a bound type can use these reservations of its server.
+    ReservationsNamed { seat_type: Name, reservations: Vec<Name> },
 }

@@ -5,9 +5,11 @@
 
 mod apply;
 pub mod binding;
+pub mod bound_queue;
 mod checkout;
 pub mod cover;
 pub mod event;
+pub mod evidence;
 pub mod history;
 mod lease;
 pub mod outage;
@@ -16,6 +18,7 @@ pub mod queue;
 pub mod rules;
 pub mod state;
 pub mod types;
+pub mod weight;
 
 pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
 use binding::Binding;
@@ -126,6 +129,10 @@ pub enum SeatCommand {
     Bind { seat_type: Name, binding: Binding },
     /// Removes a type's binding. Its sessions continue. Requires rules version 8 or later.
     Unbind { seat_type: Name },
+    /// Like `Return`, and says how the job has ended. Requires rules version 9 or later.
+    Finish { id: u64, ending: evidence::Ending },
+    /// Like `Bind`, and names the server's reservations that jobs can use. Requires rules version 9 or later.
+    BindReserved { seat_type: Name, binding: Binding, reservations: Vec<Name> },
 }
 
 impl SeatCommand {
@@ -136,12 +143,12 @@ impl SeatCommand {
             SeatCommand::Checkout(_) => CommandKind::TakeSeat,
             SeatCommand::Heartbeat { .. } => CommandKind::KeepSeat,
             SeatCommand::Claim { .. } => CommandKind::ClaimSeat,
-            SeatCommand::Return { .. } => CommandKind::ReturnSeat,
+            SeatCommand::Return { .. } | SeatCommand::Finish { .. } => CommandKind::ReturnSeat,
             SeatCommand::Release { .. } => CommandKind::ReleaseSeat,
             SeatCommand::Borrow { .. } => CommandKind::BorrowSeat,
             SeatCommand::Reserve { .. } => CommandKind::ReserveSeats,
             SeatCommand::SetRules { .. } => CommandKind::SetSeatRules,
-            SeatCommand::Bind { .. } => CommandKind::BindSeats,
+            SeatCommand::Bind { .. } | SeatCommand::BindReserved { .. } => CommandKind::BindSeats,
             SeatCommand::Unbind { .. } => CommandKind::UnbindSeats,
         }
     }
@@ -239,6 +246,16 @@ pub(super) fn decide(
         }
         SeatCommand::Bind { seat_type, binding } => return binding::bind(state, seat_type, binding),
         SeatCommand::Unbind { seat_type } => return binding::unbind(state, seat_type),
+        SeatCommand::Finish { .. } | SeatCommand::BindReserved { .. } if !state.rules.needs_seat_evidence() => {
+            return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        }
+        SeatCommand::Finish { id, ending } => {
+            let ended = lease::return_seat(state, actor, *id)?;
+            return Ok(vec![Event::Seat(event::SeatEvent::Finished { id: *id, ending: *ending }), Event::Seat(ended)]);
+        }
+        SeatCommand::BindReserved { seat_type, binding, reservations } => {
+            return binding::bind_reserved(state, seat_type, binding, reservations);
+        }
     };
     Ok(vec![Event::Seat(event)])
 }

@@ -6,7 +6,7 @@
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, apply, checkout};
+use super::{QueueEntry, Session, apply, bound_queue, checkout};
 use crate::domain::event::Event;
 use crate::domain::name::Name;
 use crate::domain::state::State;
@@ -34,9 +34,12 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
 /// Returns the next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
     let definition = seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0)?;
-    let candidate = candidates(seats, seat_type).into_iter().find_map(|id| {
+    // A reading may be wrong, so it never ends an entry.
+    let can_be_passed = seats.evidence.types.contains_key(seat_type);
+    let ids = if can_be_passed { bound_queue::candidates(seats, seat_type) } else { candidates(seats, seat_type) };
+    let candidate = ids.into_iter().find_map(|id| {
         let entry = seats.queue_entries.get(&id)?;
-        let hopeless = entry.need.least > checkout::max_workers(seats, definition);
+        let hopeless = !can_be_passed && entry.need.least > checkout::max_workers(seats, definition);
         let allocation = checkout::allocate(seats, definition, &entry.principals, entry.need, now).ok();
         (hopeless || allocation.is_some()).then_some((entry, allocation))
     });

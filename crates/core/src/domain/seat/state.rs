@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::binding::Bindings;
 use super::cover::Covers;
+use super::evidence::Evidence;
 use super::history::SeatDay;
 use super::outage::Outages;
 use super::rules::{Principal, SeatRules};
@@ -76,12 +77,15 @@ pub struct Seats {
     pub outages: Outages,
     /// The types whose seats belong to other license servers.
     pub bindings: Bindings,
+    pub evidence: Evidence,
 
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
     /// above.
     pub queue: Set<(Name, u8, u64)>,
     /// The number of entries in each block of consecutive keys of `queue`, by the block's first possible key.
     pub queue_blocks: Map<(Name, u8, u64), u32>,
+    /// Like `queue`, for each number of workers that an entry needs.
+    pub queue_by_size: Set<(Name, u64, u8, u64)>,
     /// Like `queue`, for each principal whose reservation a queue entry may use.
     pub reservation_queues: Set<(Name, Principal, u8, u64)>,
     /// Sessions and queue entries by user.

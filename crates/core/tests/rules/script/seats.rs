@@ -157,6 +157,9 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
         | SeatEvent::Bound { .. }
         | SeatEvent::Unbound { .. }
         | SeatEvent::Counted { .. }
+        | SeatEvent::Assessed { .. }
+        | SeatEvent::Finished { .. }
+        | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::CountExpired { .. } => format!("{event:?}"),
     }
 }

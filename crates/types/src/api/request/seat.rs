@@ -73,13 +73,17 @@ pub struct NewSeatBinding {
     /// Number of seats that the queue leaves free for holders outside it; defaults to 0.
     #[serde(default)]
     pub spare: u64,
+    /// The reservations of the server that all jobs of the type can use, such as `HOST_GROUP cluster`. If absent, they stay as
+    /// they are. Supported since version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reservations: Option<Vec<String>>,
 }
 
 impl NewSeatBinding {
     /// Creates the request body, without spare seats.
     #[must_use]
     pub fn new(source: impl Into<String>, feature: impl Into<String>) -> NewSeatBinding {
-        NewSeatBinding { source: source.into(), feature: feature.into(), spare: 0 }
+        NewSeatBinding { source: source.into(), feature: feature.into(), spare: 0, reservations: None }
     }
 }
 

@@ -2,7 +2,9 @@
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
-use quartermaster_core::domain::account::user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
+use quartermaster_core::domain::account::user::{
+    Credential, NO_PASSWORD, Right, Role, Token, TokenKind, User, UserCommand,
+};
 use quartermaster_core::domain::account::{license, token_use};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
@@ -223,7 +225,8 @@ pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
     let source = source_binding(call, request.source.map(Some))?.flatten();
     let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
     let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
-    let password = call.cx.access.hash(request.password.0).await?;
+    let has_none = request.password.0.starts_with(password::DISCARDED) && call.view().state.rules.guards_accounts();
+    let password = if has_none { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
     let name = request.name.trim().to_owned();
     let (user, roles, slave) = (Name::from(&name), names(request.roles), request.slave.map(Name::from));
     let command = match source {

@@ -31,6 +31,8 @@ mod sheet;
 pub(super) mod slave;
 pub(super) mod source;
 mod source_attention;
+pub(super) mod source_feature;
+mod source_survey;
 mod source_verdict;
 pub(super) mod statement;
 mod token_attention;

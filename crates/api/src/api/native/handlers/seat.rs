@@ -72,7 +72,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         audited: kind.audited,
         audit_threshold_bytes: kind.audit_threshold_bytes,
         expires: kind.expires.unless_never(),
-        binding: view.bound.map(|bound| seat_binding::shown(bound, state.now)),
+        binding: view.bound.map(|bound| seat_binding::shown(state, &view.seat_type.name, bound)),
         rules: None,
         reservations: None,
         etag: etag(state, Object::SeatType(&kind.name)),
@@ -166,19 +166,21 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let today = state.calendar.today;
     let to = date(call, "to")?.unwrap_or(today);
     let from = date(call, "from")?.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
-    let items: Vec<schema::SeatDay> =
-        seats::days(state, &name.into(), Period { from, to }).map(|(day, stats)| seat_day(day, &stats)).collect();
+    let items: Vec<schema::SeatDay> = seats::days(state, &name.into(), Period { from, to })
+        .map(|(day, stats)| seat_day(day, &stats, state.seats.bindings.is_external(name)))
+        .collect();
     if items.is_empty() {
         known(state, name)?;
     }
     Ok(list::whole(items))
 }
 
-fn seat_day(day: Day, stats: &SeatDay) -> schema::SeatDay {
+fn seat_day(day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
     schema::SeatDay {
         day: day.into(),
         count: stats.count,
         peak_used: stats.peak_held,
+        peak_seats: is_bound.then_some(stats.peak_workers),
         peak_workers: stats.peak_workers,
         peak_waiting: stats.peak_waiting,
         granted: stats.granted,

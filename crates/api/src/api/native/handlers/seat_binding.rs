@@ -1,12 +1,14 @@
 //! Handlers for seat types that are bound to a feature of another license server.
 
+use std::collections::BTreeMap;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
+use quartermaster_core::domain::seat::bound_queue;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::time::Moment;
 use quartermaster_types::duration::rough;
 
 use super::{Call, Result, done, seat};
@@ -14,11 +16,22 @@ use crate::api::native::schema::{self, AttentionItem, Severity, Topic};
 use crate::api::submit::needs_upgrade;
 use crate::health::{Advice as _, item, with_name};
 
+/// A job that the server has not listed for this long is probably listed under another host name.
+const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
+
 pub(in crate::api::native) async fn bind(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatBinding>().await?;
     check_upgraded(call)?;
     let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
-    let command = SeatCommand::Bind { seat_type: call.path_param(0).into(), binding };
+    let seat_type = call.path_param(0).into();
+    let command = match request.reservations {
+        Some(names) if call.view().state.rules.needs_seat_evidence() => {
+            let reservations = names.iter().map(|name| name.trim().into()).collect();
+            SeatCommand::BindReserved { seat_type, binding, reservations }
+        }
+        Some(names) if !names.is_empty() => return Err(needs_upgrade("using a server's reservations").into()),
+        Some(_) | None => SeatCommand::Bind { seat_type, binding },
+    };
     let reply = call.submit(Command::Seat(command), &body).await?;
     seat::one(&reply.view.state, call.path_param(0))
 }
@@ -35,7 +48,9 @@ fn check_upgraded(call: &Call) -> Result<()> {
 }
 
 /// Converts a binding to its API form.
-pub(super) fn shown(bound: &BoundType, now: Moment) -> schema::SeatBinding {
+pub(super) fn shown(state: &State, seat_type: &Name, bound: &BoundType) -> schema::SeatBinding {
+    let now = state.now;
+    let evidence = state.seats.evidence.types.get(seat_type).cloned().unwrap_or_default();
     schema::SeatBinding {
         source: bound.binding.source.to_string(),
         feature: bound.binding.feature.to_string(),
@@ -45,6 +60,10 @@ pub(super) fn shown(bound: &BoundType, now: Moment) -> schema::SeatBinding {
         read_at: bound.count.map(|count| count.at.into()),
         age_ms: bound.count.map(|count| now.0.saturating_sub(count.at.0)),
         stale: bound.current(now).is_none(),
+        reservations: evidence.usable.iter().map(ToString::to_string).collect(),
+        reserved: evidence.reserved,
+        queued: evidence.queued,
+        withheld: evidence.withheld,
     }
 }
 
@@ -80,5 +99,44 @@ pub(super) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     let mut items: Vec<AttentionItem> = paused.by_ref().take(limit).collect();
     let more = Some(paused.count()).filter(|more| *more > 0);
     items.extend(more.map(|more| warning(format!("{more} more items like this")).next("see all types", "seat list")));
+    items.extend(unmatched(state).take(limit));
+    items.extend(oversized(state).take(limit));
     items
+}
+
+/// Returns a warning for each type with jobs that the server has never listed.
+fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
+    let seats = &state.seats;
+    let mut by_type: BTreeMap<&Name, (u64, &Name)> = BTreeMap::new();
+    for (id, evidence) in seats.evidence.sessions.iter().filter(|(_, evidence)| !evidence.is_confirmed) {
+        let session = &seats.sessions[id];
+        let count = seats.bindings.types.get(&session.seat_type).and_then(|bound| bound.current(state.now));
+        if count.is_some_and(|count| session.since.plus_ms(MAX_UNMATCHED_MS) <= count.at) {
+            by_type.entry(&session.seat_type).or_insert((0, &session.client)).0 += evidence.weight.seats();
+        }
+    }
+
+    by_type.into_iter().map(|(name, (count, client))| {
+        let count = schema::amount_text(count, "seats");
+        let text = format!(
+            "seat type {name} may count {count} twice: the server does not list the hosts of jobs such as {client:?}"
+        );
+        let step = "compare the server's hosts with the jobs' client names";
+        item(Severity::Warn, Topic::Seats, "seats_unmatched", text)
+            .next(step, &with_name("source holders", name, ""))
+            .about(name)
+    })
+}
+
+/// Returns a warning for each type with a request that would not fit even on an idle server.
+fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
+    let seats = &state.seats;
+    seats.evidence.types.keys().filter_map(|name| {
+        seats.bindings.types.get(name)?.current(state.now)?;
+        let requests = bound_queue::first_of_each_size(seats, name);
+        let (asked, most) = requests.map(|entry| (entry.need.least, bound_queue::capacity(seats, name, &entry.principals))).find(|(asked, most)| asked > most)?;
+        let text = format!("a job waits for {asked} of seat type {name}, but only {most} are neither spare nor reserved for others; smaller jobs pass it");
+        let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
+        Some(item(Severity::Warn, Topic::Seats, "seat_request_too_large", text).next(step, &with_name("source holders", name, "")).about(name))
+    })
 }

@@ -13,6 +13,7 @@ use quartermaster_core::domain::origin::client_address;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seats::{self, SeatView};
@@ -25,7 +26,7 @@ use super::list::{self, Rows};
 use super::seat::{may_see, requested_type};
 use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing, seat_wait};
-use crate::api::error::ApiError;
+use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema::{self, SeatState};
 use crate::api::request::Head;
 use crate::api::response::Response;
@@ -39,7 +40,27 @@ const MIN_CLAIM_TIME: Duration = Duration::from_secs(5);
 pub(in crate::api::native) async fn give_back(call: &mut Call) -> Result {
     let id = call.number()?;
     call.no_body().await?;
-    end(call, id, SeatCommand::Return { id }, b"").await
+
+    // This is a header, because older nodes must ignore it.
+    let ending = match call.head.header("quartermaster-job") {
+        None => None,
+        Some("succeeded") => Some(Ending::Succeeded),
+        Some("refused") => Some(Ending::Refused),
+        Some(_) => {
+            return Err(BadRequest::BadHeader {
+                name: "Quartermaster-Job",
+                what: "expected succeeded or refused".to_owned(),
+            }
+            .into());
+        }
+    };
+    let command = match ending {
+        Some(ending) if call.view().state.seats.evidence.sessions.contains_key(&id) => {
+            SeatCommand::Finish { id, ending }
+        }
+        Some(_) | None => SeatCommand::Return { id },
+    };
+    end(call, id, command, b"").await
 }
 
 /// Releases another user's seat.

@@ -22,7 +22,7 @@ use quartermaster_core::projection::sources::{current, expiries, meter_named, st
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, done, missing, seat_binding, source_verdict};
+use super::{Call, Result, bad_body, date, done, missing, seat_binding, source_survey, source_verdict};
 use crate::api::native::schema::{self, SourceKind, SourceProblem};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
@@ -30,9 +30,19 @@ use crate::api::{refusal_messages, truncate};
 
 /// The default number of days of history.
 const DEFAULT_DAYS: u32 = 30;
+/// Maximum size of a reading. 5,000 features with their renewals and holders take about a third of this.
+const MAX_READING_BYTES: usize = 16 << 20;
 
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
-    let (mut report, body) = call.json::<schema::SourceReading>().await?;
+    let body = call.body.read(&call.head, MAX_READING_BYTES).await?;
+    let mut report: schema::SourceReading = schema::read(&body)?;
+    if report.survey.is_some() && report.holders.is_none() {
+        return Err(bad_body("a reading with `survey` must also contain `holders`"));
+    }
+    let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
+    if !is_survey {
+        report = report.without_survey();
+    }
     if report.kind == SourceKind::Other {
         return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
     }
@@ -50,11 +60,6 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     }
     let (source, state) = (Name::from(call.path_param(0)), &call.view().state);
     let known = state.sources.get(&source);
-    let description = description.filter(|new| known.is_none_or(|known| *known.description != *new)).map(Arc::new);
-    // A failed read says nothing about the server, so it keeps the previous verdict.
-    let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
-    let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
-    let verdict = verdict.map(source_verdict::stored).filter(|new| has_verdicts && *new != *previous);
     let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
     let reading = Reading {
         kind: report.kind.as_str().into(),
@@ -62,6 +67,15 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         values: values.collect(),
         problem: report.problem.map_or("", SourceProblem::as_str).into(),
     };
+    if is_survey {
+        return source_survey::submit(call, report, &description.unwrap_or_default(), reading, &body).await;
+    }
+
+    let description = description.filter(|new| known.is_none_or(|known| *known.description != *new)).map(Arc::new);
+    // A failed read says nothing about the server, so it keeps the previous verdict.
+    let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
+    let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
+    let verdict = verdict.map(source_verdict::stored).filter(|new| has_verdicts && *new != *previous);
     let holders = report.holders.and_then(|holders| seat_binding::holders(state, &source, holders));
     let command = match (holders, verdict.map(Arc::new)) {
         (Some(holders), verdict) => SourceCommand::Count { source, description, reading, verdict, holders },
@@ -277,6 +291,18 @@ pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
         SourceEvent::Assessed { verdict, .. } => {
             schema::Event::SourceAssessed { source, verdict: source_verdict::shown(&verdict) }
         }
+        SourceEvent::Amended { amendment, .. } => schema::Event::SourceAmended {
+            source,
+            licenses: amendment.put.licenses.iter().map(license).collect(),
+            meters: amendment.put.meters.iter().map(meter).collect(),
+            removed_licenses: amendment.removed_licenses.into_iter().map(String::from).collect(),
+            removed_meters: amendment.removed_meters.into_iter().map(String::from).collect(),
+        },
+        SourceEvent::Surveyed { changes, .. } => schema::Event::SourceSurveyed {
+            source,
+            changed_holders: changes.holders.len(),
+            values: changes.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
+        },
         SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
     }
 }

@@ -21,8 +21,9 @@ const UNREAD_MS: u64 = 3 * 60_000;
 /// so unread sources are not listed then.
 pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<AttentionItem> {
     let sharing = Sharing::new(state);
-    let due = all_expiries(state).filter(|(_, license, is_repeat)| !is_repeat && is_due(license, state.now));
-    let mut all: Vec<Ranked> = due.map(|(name, license, _)| of_license(name, license, state.now)).collect();
+    let due = all_expiries(state).into_iter().filter(|expiry| !expiry.is_repeat && is_due(expiry.license, state.now));
+    let mut all: Vec<Ranked> =
+        due.map(|expiry| of_license(expiry.source, &expiry.label, expiry.license, state.now)).collect();
     all.extend(sharing.licenses.iter().filter_map(of_shared));
     for (name, source) in &state.sources {
         let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
@@ -37,7 +38,7 @@ pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<Att
     for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
         items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
         items.extend(alike.get(per_kind).map(|(_, next)| {
-            let text = format!("{} more items like this for other sources", alike.len() - per_kind);
+            let text = format!("{} more items like this", alike.len() - per_kind);
             item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
         }));
     }
@@ -56,8 +57,8 @@ fn span(from: Moment, to: Moment) -> String {
     rough(from.seconds().abs_diff(to.seconds()))
 }
 
-fn of_license(name: &str, license: &SourceLicense, now: Moment) -> Ranked {
-    let (label, span) = (&license.label, span(now, license.expires));
+fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> Ranked {
+    let span = span(now, license.expires);
     let (severity, kind, text) = if license.expires <= now {
         (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago"))
     } else {

@@ -55,6 +55,12 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     let volume_coverage = (!pools.is_empty() || types.is_empty()).then(|| gaps.of_volume());
     let seat_coverage = (!types.is_empty()).then(|| gaps.of_seats(&measured));
     let mut notes = gaps.notes;
+    if seat_types.iter().any(|one| state.seats.bindings.is_external(&one.product)) {
+        notes.push(
+            "Bound seat types show only the jobs of the queue, and not others who use the same license server."
+                .to_owned(),
+        );
+    }
     let oldest = state.calendar.oldest();
     if !pools.is_empty() && period.to >= oldest {
         notes.push(format!("Late usage reports can still add volume to the days from {}.", oldest.max(period.from)));

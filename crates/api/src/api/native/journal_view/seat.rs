@@ -5,6 +5,7 @@
 
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 
 use crate::api::native::schema::{self, Event};
@@ -56,12 +57,19 @@ pub(super) fn event(event: SeatEvent) -> Event {
             spare: binding.spare,
         },
         SeatEvent::Unbound { seat_type } => Event::SeatTypeUnbound { r#type: seat_type.into() },
-        SeatEvent::Counted { seat_type, count } => Event::SeatsCounted {
+        SeatEvent::Counted { seat_type, count } | SeatEvent::Assessed { seat_type, count, .. } => Event::SeatsCounted {
             r#type: seat_type.into(),
             issued: count.issued,
             outside: count.outside,
             unmatched: count.unmatched,
             until: count.until.into(),
+        },
+        SeatEvent::Finished { id, ending } => {
+            Event::SeatJobFinished { seat: id, succeeded: ending == Ending::Succeeded }
+        }
+        SeatEvent::ReservationsNamed { seat_type, reservations } => Event::SeatReservationsNamed {
+            r#type: seat_type.into(),
+            reservations: reservations.into_iter().map(String::from).collect(),
         },
         SeatEvent::CountExpired { seat_type } => Event::SeatCountExpired { r#type: seat_type.into() },
     }

@@ -9,12 +9,12 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::allowance::Allowance;
 use quartermaster_core::projection::expiry::{Coverage, Loss};
-use quartermaster_core::projection::sources::{RENEWAL_MS, expiries};
+use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features};
 
 use super::super::period::count;
 use super::super::source::watched;
 use super::{Past, daily_percentiles};
-use crate::api::native::schema::{ExpiringLicense, ExpiryLoss};
+use crate::api::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss};
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
 /// that it granted is still missing.
@@ -23,6 +23,38 @@ pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense>
     all.extend(of_sources(past, horizon));
     all.sort_by(|one, other| (one.expires, &one.label).cmp(&(other.expires, &other.label)));
     all
+}
+
+/// Summarizes the features among these licenses by date and source.
+pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<ExpiringContract> {
+    let waited_ms = |seat_type: &Name| {
+        past.seats.get(seat_type).into_iter().flatten().map(|day| day.waited_ms).fold(0, u64::saturating_add)
+    };
+    let bound = past.state.seats.bindings.types.iter();
+    let waits: BTreeMap<(&str, &str), u64> =
+        bound.map(|(name, bound)| ((&*bound.binding.source, &*bound.binding.feature), waited_ms(name))).collect();
+
+    let mut all = BTreeMap::new();
+    for license in licenses {
+        let Some(source) = license.sources.first().filter(|name| has_features(&past.state.sources[name.as_str()]))
+        else {
+            continue;
+        };
+        let new =
+            || ExpiringContract { source: source.clone(), expires: license.expires, ..ExpiringContract::default() };
+        let contract = all.entry((license.expires, source)).or_insert_with(new);
+        contract.features += 1;
+        contract.reduced += u64::from(!license.losses.is_empty());
+        contract.short.extend(license.losses.iter().filter(|loss| loss.peak > Some(loss.after)).cloned());
+        if let Some(ms) = waits.get(&(source, &license.label)) {
+            contract.waited_ms = Some(ms.saturating_add(contract.waited_ms.unwrap_or(0)));
+        }
+    }
+
+    for contract in all.values_mut() {
+        contract.short.sort_by_key(|loss| std::cmp::Reverse(loss.peak.unwrap_or(0) - loss.after));
+    }
+    all.into_values().collect()
 }
 
 fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
@@ -71,11 +103,14 @@ fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         .iter()
         .map(|(name, source)| (name, expiries(source, state.now).map(|license| &license.id).collect()))
         .collect();
+    let by_meter: BTreeMap<_, _> =
+        state.sources.iter().map(|(name, source)| (name, source.description.licenses_by_meter())).collect();
     let due = watched(state).into_values().filter(|copies| copies[0].2.expires <= horizon);
     let listed = due.filter_map(|copies| {
         let license = copies[0].2;
         let lost = copies.iter().filter(|(name, _, own)| lowering[name].contains(&own.id));
-        let losses: Vec<_> = lost.map(|(name, source, own)| source_loss(past, name, source, own)).collect();
+        let losses: Vec<_> =
+            lost.map(|(name, source, own)| source_loss(past, name, source, own, &by_meter[name][&own.meter])).collect();
         (license.expires > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: license.id.to_string(),
             label: license.label.to_string(),
@@ -87,10 +122,15 @@ fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     listed.collect()
 }
 
-fn source_loss(past: &Past<'_>, name: &str, source: &Source, license: &SourceLicense) -> ExpiryLoss {
+fn source_loss(
+    past: &Past<'_>,
+    name: &str,
+    source: &Source,
+    license: &SourceLicense,
+    of_meter: &[&SourceLicense],
+) -> ExpiryLoss {
     let limit_at = |at: Moment| {
-        let all = source.description.licenses.iter();
-        let valid = all.filter(|other| other.meter == license.meter && (other.starts..other.expires).contains(&at));
+        let valid = of_meter.iter().filter(|other| (other.starts..other.expires).contains(&at));
         valid.map(|other| other.amount.unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
     };
     let before = limit_at(license.expires.minus_ms(1));

@@ -52,12 +52,11 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 
     let seats = demand::seat_days(state, period);
     let measured = SeatDays::new(state, period);
-    let mut types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
-    // The queue sees only a part of the demand for a bound type. All of it is shown with the source's licenses.
-    types.retain(|name| !state.seats.bindings.is_external(name));
+    let types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
     let levels = types.iter().map(|name| (name.clone(), measured.levels(name))).collect();
     let past = Past { state, period, stacks: demand::stacks(state, period), seats, levels };
     let mut gaps = Gaps::new(state, period);
+    let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
     let renewals = Renewals {
         within_days,
         from: period.from.into(),
@@ -65,7 +64,8 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume()),
         seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&measured)),
         notes: gaps.notes,
-        licenses: licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000)),
+        contracts: licenses::contracts(&past, &licenses),
+        licenses,
         seat_types: past.levels.iter().map(|(name, levels)| seat_demand(&past, name, levels)).collect(),
         stacks: past.stacks.iter().map(|(id, days)| volume_demand(state, id, days)).collect(),
     };
@@ -98,7 +98,8 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
     let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
     let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
     let count = past.state.seats.types.get(name).map_or(0, |seat_type| seat_type.count);
-    let peak = past.peaks(name, |day| day.peak_held).into_iter().max();
+    let is_bound = past.state.seats.bindings.is_external(name);
+    let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
     let peak_used = peak.unwrap_or(0);
     let never_used = count.saturating_sub(peak_used);
     let percentiles = percentiles(levels);
@@ -116,6 +117,8 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         _ => format!("{never_used} of {count} were never used"),
     };
     let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
+        // The queue sees only a part of the demand, so it cannot say that any seats are unused.
+        _ if is_bound => format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included."),
         None if peak.is_none() => "No use was recorded in this period.".to_owned(),
         None => format!("Seat time was not measured; {spare}."),
         Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
@@ -126,7 +129,7 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         product: name.to_string(),
         count,
         peak_used,
-        never_used: peak.map(|_| never_used),
+        never_used: (peak.is_some() && !is_bound).then_some(never_used),
         percentiles,
         levels: levels.collect(),
         true_denials: sum(SeatDay::true_denials),

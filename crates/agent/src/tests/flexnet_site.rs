@@ -1,0 +1,315 @@
+//! Simulates a site whose jobs and desktops share a FlexNet server, with the real parser and rules at the default interval.
+//!
+//! `scripts/soak site` runs it for longer.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::evidence::Ending;
+use quartermaster_core::domain::seat::rules::ChangeSeatRules;
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
+use quartermaster_core::domain::source::{Reading, SourceCommand};
+use quartermaster_core::domain::source_survey::{Holder, Holders, Holding, Survey};
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_testkit::world::{DAY_MS, START, World, system};
+use quartermaster_types::api;
+
+use crate::flexnet;
+
+const ISSUED: u64 = 30;
+/// The server reserves this many seats for the desktops, and as many for the jobs.
+const RESERVED: u64 = 3;
+/// The number of jobs that run or wait at any time. It exceeds the seats, so that some always wait.
+const JOBS: u64 = 40;
+const HOSTS: u64 = 16;
+/// The default of `--max-requeues`.
+const MAX_REQUEUES: u64 = 10;
+
+/// A job or a desktop.
+#[derive(Clone, Copy)]
+struct Program {
+    number: u64,
+    is_job: bool,
+    seats: u64,
+    requeues: u64,
+}
+
+impl Program {
+    fn host(self) -> String {
+        if self.is_job { format!("node{}", self.number % HOSTS) } else { format!("desk{}", self.number) }
+    }
+
+    fn line(self, state: &str) -> String {
+        let host = self.host();
+        format!("  user {host} {host}.example.com 4711 (v1.0) (a/27000 1){state} {} licenses\n", self.seats)
+    }
+}
+
+#[derive(Default)]
+struct Server {
+    holders: BTreeMap<u64, Program>,
+    queue: VecDeque<Program>,
+    /// The seats that desktops and jobs have checked out.
+    used: [u64; 2],
+}
+
+impl Server {
+    fn check_out(&mut self, program: Program) -> bool {
+        let own = usize::from(program.is_job);
+        let fits = self.used[own] + program.seats + self.used[1 - own].max(RESERVED) <= ISSUED;
+        if fits {
+            self.used[own] += program.seats;
+            self.holders.insert(program.number, program);
+        }
+        fits
+    }
+
+    fn lmstat(&self) -> String {
+        let used: u64 = self.used.iter().map(|used| RESERVED.max(*used)).sum();
+        let mut text =
+            format!("Users of sim:  (Total of {ISSUED} licenses issued;  Total of {used} licenses in use)\n");
+        text.extend(self.holders.values().map(|program| program.line(", start Mon 3/1 8:05,")));
+        text.extend(self.queue.iter().map(|program| program.line(" queued for")));
+        for (used, group) in self.used.into_iter().zip(["desktops", "cluster"]).filter(|(used, _)| *used < RESERVED) {
+            text += &format!("  {} RESERVATIONs for HOST_GROUP {group} (a/27000)\n", RESERVED - used);
+        }
+        text
+    }
+}
+
+enum Step {
+    Read { is_slow: bool },
+    Report { began: u64, output: String },
+    DesktopArrives,
+    DesktopLeaves(Program),
+    JobChecksOut(u64),
+    JobExits(u64, Option<Ending>),
+}
+
+struct Site {
+    world: World,
+    random: fastrand::Rng,
+    server: Server,
+    steps: BTreeMap<(u64, u64), Step>,
+    /// The running and waiting jobs, by their session.
+    jobs: BTreeMap<u64, Program>,
+    last_number: u64,
+    starts: u64,
+    refusals: u64,
+}
+
+impl Site {
+    fn new() -> Site {
+        let mut world = World::new();
+        world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        let mut site = Site {
+            world,
+            random: fastrand::Rng::with_seed(1),
+            server: Server::default(),
+            steps: BTreeMap::new(),
+            jobs: BTreeMap::new(),
+            last_number: 0,
+            starts: 0,
+            refusals: 0,
+        };
+
+        let binding = Binding { source: "eda".into(), feature: "sim".into(), spare: 1 };
+        let reservations = vec!["HOST_GROUP cluster".into()];
+        site.submit(Command::Seat(SeatCommand::BindReserved { seat_type: "sim".into(), binding, reservations }), None);
+        // There are no heartbeats, so a job that starves for a day loses its place, which fails the test.
+        let changes = ChangeSeatRules { lease_ms: Some(DAY_MS), place_ms: Some(DAY_MS), ..ChangeSeatRules::default() };
+        site.submit(Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into() }), None);
+
+        for step in [Step::Read { is_slow: false }, Step::Read { is_slow: true }, Step::DesktopArrives] {
+            site.within(0..30, step);
+        }
+        (0..JOBS).for_each(|_| site.new_job());
+        site
+    }
+
+    fn after(&mut self, ms: u64, step: Step) {
+        self.last_number += 1;
+        self.steps.insert((self.world.now + ms, self.last_number), step);
+    }
+
+    fn within(&mut self, seconds: Range<u64>, step: Step) {
+        let ms = self.random.u64(seconds.start * 1_000..seconds.end * 1_000);
+        self.after(ms, step);
+    }
+
+    fn one_in(&mut self, count: u64) -> bool {
+        self.random.u64(..count) == 0
+    }
+
+    fn program(&mut self, is_job: bool, max_seats: u64) -> Program {
+        self.last_number += 1;
+        let seats = if self.one_in(5) { self.random.u64(2..=max_seats) } else { 1 };
+        Program { number: self.last_number, is_job, seats, requeues: 0 }
+    }
+
+    /// Applies a command, and starts the jobs that get their seats.
+    fn submit(&mut self, command: Command, mut asking: Option<Program>) {
+        let intent = self.world.intent(self.world.admin(), None, command);
+        for applied in self.world.batch(&[intent]) {
+            let Outcome::Done(events) = &applied.record.outcome else { panic!("{:?}", applied.record) };
+            for event in events {
+                if let Event::Seat(SeatEvent::Queued { entry }) = event {
+                    self.jobs.extend(asking.take().map(|job| (entry.id, job)));
+                } else if let Event::Seat(SeatEvent::Taken { session, .. }) = event {
+                    self.jobs.entry(session.id).or_insert_with(|| asking.expect("a job has asked"));
+                    self.start(session.id);
+                }
+            }
+        }
+        self.world.journal.clear();
+        self.world.batches.clear();
+    }
+
+    fn new_job(&mut self) {
+        let job = self.program(true, 8);
+        self.enqueue(job);
+    }
+
+    fn enqueue(&mut self, job: Program) {
+        let checkout = Checkout {
+            seat_type: Some("sim".into()),
+            workers: Some(job.seats),
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: None,
+            queue: true,
+            address: "10.0.0.1".into(),
+            client: format!("{} job {}", job.host(), job.number).into(),
+        };
+        self.submit(Command::Seat(SeatCommand::Checkout(checkout)), Some(job));
+    }
+
+    /// One job in ten fails at once for its own reasons, and one in five compiles something before it checks out.
+    fn start(&mut self, session: u64) {
+        self.starts += 1;
+        match self.random.u64(..10) {
+            0 => self.after(1_000, Step::JobExits(session, None)),
+            1 | 2 => self.within(30..90, Step::JobChecksOut(session)),
+            _ => self.within(1..10, Step::JobChecksOut(session)),
+        }
+    }
+
+    fn check_in(&mut self, program: Program) {
+        if self.server.holders.remove(&program.number).is_some() {
+            self.server.used[usize::from(program.is_job)] -= program.seats;
+        }
+        while self.server.queue.front().copied().is_some_and(|first| self.server.check_out(first)) {
+            self.server.queue.pop_front();
+        }
+    }
+
+    fn read(&mut self, is_slow: bool) {
+        let mut output = "Users of other:  (Total of 1 license issued;  Total of 0 licenses in use)\n".to_owned();
+        output += &if self.one_in(50) { "lmgrd is not running\n".to_owned() } else { self.server.lmstat() };
+        self.within(if is_slow { 5..25 } else { 0..2 }, Step::Report { began: self.world.now, output });
+
+        // The second agent runs for a quarter of each day, so that one agent must mostly be enough.
+        let pauses = is_slow && self.world.now % DAY_MS > DAY_MS / 4;
+        let pause = if pauses { DAY_MS - self.world.now % DAY_MS } else { DEFAULT_INTERVAL_MS };
+        self.after(pause, Step::Read { is_slow });
+    }
+
+    fn report(&mut self, began: u64, output: &str) {
+        let mut survey = Survey {
+            interval_ms: DEFAULT_INTERVAL_MS,
+            age_ms: self.world.now - began,
+            issued: BTreeMap::new(),
+            holders: Holders::new(),
+        };
+        let mut reading = Reading { kind: "flexnet".into(), day: None, values: Vec::new(), problem: "".into() };
+        for (name, feature) in &flexnet::parse(output).expect("a feature has a count").features {
+            reading.values.extend(feature.checked_out().map(|used| (name.into(), used)));
+            survey.issued.extend(feature.issued.map(|issued| (name.into(), issued)));
+            for holder in &feature.holders {
+                let holding = match holder.state {
+                    api::Holding::Reserved => Holding::Reserved,
+                    api::Holding::Queued => Holding::Queued,
+                    _ => Holding::CheckedOut,
+                };
+                let key = Holder { holding, name: holder.name.as_str().into(), ..Holder::default() };
+                *survey.holders.entry((name.into(), key)).or_default() += holder.seats;
+            }
+        }
+        self.submit(
+            Command::Source(SourceCommand::Survey {
+                source: "eda".into(),
+                reading,
+                verdict: None,
+                survey: Box::new(survey),
+            }),
+            None,
+        );
+    }
+
+    fn take(&mut self, step: Step) {
+        match step {
+            Step::Read { is_slow } => self.read(is_slow),
+            Step::Report { began, output } => self.report(began, &output),
+            Step::DesktopArrives => {
+                // A desktop that needs several seats waits in the server's queue. The others give up.
+                let desktop = self.program(false, 3);
+                if !self.server.check_out(desktop) && desktop.seats > 1 {
+                    self.server.queue.push_back(desktop);
+                }
+                self.within(300..6_900, Step::DesktopLeaves(desktop));
+                self.within(0..1_200, Step::DesktopArrives);
+            }
+            Step::DesktopLeaves(desktop) => {
+                self.server.queue.retain(|other| other.number != desktop.number);
+                self.check_in(desktop);
+            }
+            Step::JobChecksOut(id) => {
+                if self.server.check_out(self.jobs[&id]) {
+                    self.within(10..3_600, Step::JobExits(id, Some(Ending::Succeeded)));
+                } else {
+                    self.refusals += 1;
+                    self.after(1_000, Step::JobExits(id, Some(Ending::Refused)));
+                }
+            }
+            Step::JobExits(id, ending) => {
+                let job = self.jobs.remove(&id).expect("the job is running");
+                self.check_in(job);
+                self.submit(
+                    Command::Seat(
+                        ending.map_or(SeatCommand::Return { id }, |ending| SeatCommand::Finish { id, ending }),
+                    ),
+                    None,
+                );
+                if ending == Some(Ending::Refused) {
+                    assert!(job.requeues < MAX_REQUEUES, "job {} has failed", job.number);
+                    self.enqueue(Program { requeues: job.requeues + 1, ..job });
+                } else {
+                    self.new_job();
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn few_starts_are_refused_and_no_job_fails() {
+    let days: u64 = std::env::var("QM_DAYS").map_or(3, |days| days.parse().unwrap());
+    let mut site = Site::new();
+    let mut seat_ms = 0;
+    while site.world.now < START + days * DAY_MS {
+        let ((at, _), step) = site.steps.pop_first().unwrap();
+        seat_ms += (at - site.world.now) * site.server.used.iter().sum::<u64>();
+        site.world.now = at;
+        site.take(step);
+    }
+
+    let busy_permille = 1_000 * seat_ms / (ISSUED * days * DAY_MS);
+    println!("{} of {} starts refused, {busy_permille} ‰ of seats busy", site.refusals, site.starts);
+    let tally = site.world.ledger.state.seats.tally("sim");
+    assert_eq!(tally.held + tally.waiting, JOBS, "no job has lost its place");
+    assert!(site.refusals > 0 && site.refusals * 50 < site.starts && busy_permille > 850);
+}

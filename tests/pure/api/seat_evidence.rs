@@ -1,0 +1,200 @@
+//! When the seats of a bound type are granted, and how much its jobs count.
+
+use hyper::HeaderMap;
+use serde_json::{Value, json};
+
+use super::estate::{Estate, lines};
+use super::fixture::{PASSWORD, basic};
+use super::seat_bindings::{assert_checkpoint_round_trips, bound, states, take};
+
+const INTERVAL: u64 = 30_000;
+
+/// Reports a reading that began `age_ms` ago. Each holder is a state, a name and a number of seats.
+async fn read_late(estate: &Estate, age_ms: u64, issued: u64, used: u64, holders: &[(&str, &str, u64)]) {
+    let holders = Value::from_iter(
+        holders.iter().map(|(state, name, seats)| json!({"state": state, "name": name, "seats": seats})),
+    );
+    let reading = json!({
+        "kind": "flexnet",
+        "licenses": [],
+        "meters": [{"name": "simulator", "unit": "seats", "daily": false, "limit": issued, "used": used}],
+        "holders": {"interval_ms": INTERVAL, "hosts": {}},
+        "survey": {"age_ms": age_ms, "holders": {"simulator": holders}},
+    });
+    estate.ask(204, "POST sources/eda/readings", reading).await;
+}
+
+async fn read(estate: &Estate, issued: u64, used: u64, holders: &[(&str, &str, u64)]) {
+    read_late(estate, 0, issued, used, holders).await;
+}
+
+async fn finish(estate: &Estate, seat: &Value, ending: Option<&str>) {
+    let mut headers = HeaderMap::new();
+    headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a header"));
+    if let Some(ending) = ending {
+        headers.insert("quartermaster-job", ending.parse().expect("a header"));
+    }
+    let (response, text) =
+        estate.cluster.ask("DELETE", &format!("/api/v1/sessions/{}", seat["seat"]), headers, "").await;
+    assert_eq!(response.status, 204, "{text}");
+}
+
+async fn warns_of(estate: &Estate, kind: &str) -> bool {
+    lines(&estate.get("attention").await["items"], &["kind"]).iter().any(|found| found == kind)
+}
+
+#[tokio::test]
+async fn a_lost_race_stops_grants_until_a_later_reading() {
+    let estate = bound(10, 1).await;
+    let first = take(&estate, 201, "a", 1).await;
+    read(&estate, 10, 9, &[("checked_out", "desk", 8), ("checked_out", "a", 1)]).await;
+    let second = take(&estate, 202, "b", 1).await;
+    take(&estate, 202, "c", 1).await;
+
+    // The server has listed the first job, but not the second.
+    estate.at(10_000);
+    finish(&estate, &first, None).await;
+    assert_eq!(states(&estate).await, ["b held", "c waiting"]);
+    finish(&estate, &second, None).await;
+    assert_eq!(estate.get("seats/sim").await["binding"]["withheld"], 1);
+    assert_checkpoint_round_trips(&estate);
+
+    estate.at(15_000);
+    read_late(&estate, 6_000, 10, 8, &[]).await;
+    assert_eq!(states(&estate).await, ["c waiting"]);
+    read(&estate, 10, 8, &[]).await;
+    assert_eq!(states(&estate).await, ["c held"]);
+}
+
+#[tokio::test]
+async fn a_refused_job_keeps_its_place_and_a_successful_one_passes_its_seat_on() {
+    let estate = bound(1, 0).await;
+    let refused = take(&estate, 201, "a", 1).await;
+    take(&estate, 202, "b", 1).await;
+    finish(&estate, &refused, Some("refused")).await;
+    assert_checkpoint_round_trips(&estate);
+    let again = take(&estate, 202, "a", 1).await;
+    assert_eq!(again["position"], 1);
+
+    read(&estate, 1, 0, &[]).await;
+    finish(&estate, &again, Some("succeeded")).await;
+    take(&estate, 202, "c", 1).await;
+    take(&estate, 202, "a", 1).await;
+    assert_eq!(states(&estate).await, ["b held", "c waiting", "a waiting"]);
+}
+
+#[tokio::test]
+async fn an_older_reading_does_not_replace_a_newer_one() {
+    let estate = bound(10, 0).await;
+    estate.at(20_000);
+    read(&estate, 10, 10, &[]).await;
+    read_late(&estate, 15_000, 10, 0, &[]).await;
+    take(&estate, 409, "a", 1).await;
+}
+
+#[tokio::test]
+async fn requests_in_the_servers_queue_come_first() {
+    let estate = bound(20, 0).await;
+    let first = take(&estate, 201, "a", 15).await;
+    take(&estate, 202, "b", 15).await;
+    read(&estate, 20, 15, &[("checked_out", "a", 15), ("queued", "desk", 10)]).await;
+    finish(&estate, &first, Some("succeeded")).await;
+    assert_eq!(states(&estate).await, ["b waiting"]);
+}
+
+#[tokio::test]
+async fn jobs_that_share_a_seat_do_not_hide_desktops() {
+    let estate = bound(5, 1).await;
+    take(&estate, 201, "node", 4).await;
+    read(&estate, 5, 5, &[("checked_out", "node", 4), ("checked_out", "desk", 4)]).await;
+    assert_eq!(estate.get("seats/sim").await["binding"]["outside"], 4);
+}
+
+#[tokio::test]
+async fn only_a_request_that_cannot_fit_is_passed() {
+    let estate = bound(20, 0).await;
+    let reserved = [("reserved", "GROUP cad", 6)];
+    read(&estate, 20, 0, &reserved).await;
+    take(&estate, 202, "huge", 16).await;
+    take(&estate, 201, "small", 1).await;
+    take(&estate, 202, "large", 14).await;
+    take(&estate, 202, "last", 1).await;
+    assert!(warns_of(&estate, "seat_request_too_large").await);
+
+    let binding = json!({"source": "eda", "feature": "simulator", "reservations": ["group CAD"]});
+    estate.ask(200, "PUT seats/sim/binding", binding).await;
+    read(&estate, 20, 0, &reserved).await;
+    assert_eq!(states(&estate).await, ["huge held", "small held", "large waiting", "last waiting"]);
+    assert!(!warns_of(&estate, "seat_request_too_large").await);
+}
+
+#[tokio::test]
+async fn a_job_outlasts_the_outage_of_one_of_two_servers() {
+    let estate = bound(20, 0).await;
+    read(&estate, 20, 15, &[]).await;
+    take(&estate, 202, "before", 12).await;
+    read(&estate, 10, 0, &[]).await;
+    take(&estate, 202, "during", 12).await;
+    read(&estate, 20, 0, &[]).await;
+    assert_eq!(states(&estate).await, ["before held", "during waiting"]);
+}
+
+#[tokio::test]
+async fn status_warns_of_a_job_that_the_server_never_lists() {
+    let estate = bound(10, 0).await;
+    estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 3_600_000})).await;
+    take(&estate, 201, "node", 2).await;
+    for (minutes, host, warns) in [(1, "container", false), (20, "container", true), (21, "node", false)] {
+        estate.at(minutes * 60_000);
+        read(&estate, 10, 2, &[("checked_out", host, 2)]).await;
+        assert_eq!(warns_of(&estate, "seats_unmatched").await, warns, "{minutes}");
+    }
+}
+
+/// Runs these jobs of the administrator for ten minutes, next to another user's, and returns the figures about them.
+async fn figures(jobs: &[u64], must_wait: bool) -> Value {
+    let estate = bound(20, 0).await;
+    estate.ask(201, "POST users", json!({"name": "lab", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    estate.ask(201, "PUT user-groups/team", json!({"members": ["admin"]})).await;
+    for (principal, seats) in [("user:admin", 4), ("group:team", 8), ("user:lab", 6)] {
+        estate.ask(200, &format!("PUT seats/sim/reservations/{principal}"), json!({"seats": seats})).await;
+    }
+    estate.ask(200, "PATCH seats/sim", json!({"place_ms": 900_000})).await;
+    estate.ask_as("lab", 201, "POST sessions", json!({"type": "sim"})).await;
+
+    read(&estate, 20, if must_wait { 20 } else { 0 }, &[]).await;
+    let mut seats = Vec::new();
+    for tokens in jobs {
+        seats.push(take(&estate, if must_wait { 202 } else { 201 }, "node", *tokens).await);
+    }
+    read(&estate, 20, 0, &[]).await;
+    let during = estate.get("seats/sim").await;
+    assert_checkpoint_round_trips(&estate);
+
+    estate.at(600_000);
+    for seat in &seats {
+        finish(&estate, seat, Some("succeeded")).await;
+    }
+    let total: u64 = jobs.iter().sum();
+    let today = "from=2026-11-22&to=2026-11-22";
+    let statement = estate.get(&format!("statement?{today}&type=sim&cost={}", total + 1)).await;
+    let demand = &estate.get(&format!("renewals?{today}")).await["seat_types"][0];
+    json!({
+        "kept": [during["kept"], estate.get("seats/sim").await["kept"]],
+        "reservations": during["reservations"],
+        "peaks": [estate.get("seats/sim/history").await["items"][0]["peak_seats"], demand["peak_used"]],
+        "levels": demand["levels"],
+        "bill": lines(&statement["seat_types"][0]["users"], &["name", "cost_cents"]),
+    })
+}
+
+#[tokio::test]
+async fn a_job_of_n_tokens_counts_like_n_jobs_of_one() {
+    for (tokens, must_wait) in [(3, false), (7, true), (12, false), (14, true)] {
+        let one_job = figures(&[tokens], must_wait).await;
+        assert_eq!(one_job, figures(&Vec::from_iter((0..tokens).map(|_| 1)), must_wait).await);
+        assert_eq!(one_job["kept"], json!([17 - tokens.min(12), 17]));
+        assert_eq!(one_job["peaks"], json!([tokens + 1, tokens + 1]));
+        assert_eq!(one_job["bill"], json!([format!("admin {tokens}00"), "lab 100"]));
+    }
+}
