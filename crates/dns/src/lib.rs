@@ -27,6 +27,8 @@ pub use connect::{Failures, first_success};
 const FRESH_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
 /// Minimum time between two lookups of the same name.
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
+/// How long a failed address is tried last. A host's new address may fail at first, while its old one still responds.
+const DEMOTION_TIME: Duration = Duration::from_secs(300);
 /// A lookup that takes this long has probably timed out on a name server.
 const SLOW_LOOKUP: Duration = Duration::from_secs(2);
 /// Maximum number of cached names. This is several times the number of sources that an agent can have.
@@ -69,7 +71,7 @@ struct Name {
     /// The last address that worked, with port 0.
     confirmed: Option<SocketAddr>,
     /// The addresses to try last, with the most recent failure at the end.
-    demoted: Vec<IpAddr>,
+    demoted: Vec<(IpAddr, Instant)>,
     /// Start time of the lookup in progress.
     running: Option<Instant>,
     /// End time of the last lookup.
@@ -169,7 +171,7 @@ impl Resolver {
         address.set_port(0);
         self.name(host).send_modify(|name| {
             name.confirmed = Some(address);
-            name.demoted.retain(|ip| *ip != address.ip());
+            name.demoted.retain(|(ip, _)| *ip != address.ip());
         });
     }
 
@@ -183,8 +185,8 @@ impl Resolver {
     pub fn demote(&self, host: &str, failed: IpAddr) {
         self.name(host).send_modify(|name| {
             let candidates = name.candidates();
-            name.demoted.retain(|ip| *ip != failed && candidates.iter().any(|address| address.ip() == *ip));
-            name.demoted.push(failed);
+            name.demoted.retain(|(ip, _)| *ip != failed && candidates.iter().any(|address| address.ip() == *ip));
+            name.demoted.push((failed, Instant::now()));
         });
     }
 
@@ -249,7 +251,9 @@ impl Name {
         candidates.sort_by_key(|address| Some(*address) != self.confirmed);
         // An address that the name no longer has is only a fallback, so that a host can move while it still responds.
         candidates.extend(self.confirmed.filter(|confirmed| !self.addresses.contains(confirmed)));
-        candidates.sort_by_key(|address| self.demoted.iter().position(|ip| *ip == address.ip()));
+        candidates.sort_by_key(|address| {
+            self.demoted.iter().position(|(ip, at)| *ip == address.ip() && at.elapsed() < DEMOTION_TIME)
+        });
         candidates
     }
 

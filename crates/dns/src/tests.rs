@@ -135,3 +135,17 @@ fn the_number_of_names_is_limited() {
     let names = resolver.names.lock().unwrap();
     assert!(names.len() == MAX_NAMES && names.contains_key(HOST));
 }
+
+#[test]
+fn a_new_address_that_failed_at_first_gets_another_turn() {
+    let [old, new] = [1, 2].map(|last| at(last, 0)[0]);
+    let mut name = Name {
+        addresses: vec![new],
+        confirmed: Some(old),
+        demoted: vec![(new.ip(), Instant::now())],
+        ..Name::default()
+    };
+    assert_eq!(name.candidates(), [old, new]);
+    name.demoted[0].1 -= DEMOTION_TIME;
+    assert_eq!(name.candidates(), [new, old]);
+}

@@ -1,17 +1,12 @@
 //! Frees space on a nearly full disk by dropping the oldest days of usage records early. This only needs the state
 //! database, so a starting node can do it before it opens its log.
 
-use std::time::{Duration, Instant};
-
 use quartermaster_core::domain::rules::Rules;
 
+use super::drop_pause::DropPause;
 use super::room::{Now, droppable};
 use super::{kept_checkpoints, retention};
 use crate::store::{Ballast, Space, StateDb, StoreError};
-
-/// Time to wait before dropping more days if the last drop did not free enough space, for example because file system
-/// snapshots still hold the deleted files.
-const DROP_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// Explains why no records are dropped even though the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -49,6 +44,19 @@ pub(super) enum Goal {
     Reserve,
 }
 
+impl Goal {
+    const HIGHEST_FIRST: [Goal; 3] = [Goal::Reserve, Goal::Run, Goal::Start];
+
+    /// Returns the pause that lasts from a drop for this goal until the goal is reached.
+    fn pause(self, ballast: &Ballast) -> DropPause {
+        DropPause(ballast.sibling(match self {
+            Goal::Start => "dropped-to-start",
+            Goal::Run => "dropped-to-run",
+            Goal::Reserve => "dropped-for-reserve",
+        }))
+    }
+}
+
 /// The numbers that determine whether a node has to drop records.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Disk {
@@ -83,6 +91,12 @@ impl Disk {
         self.space.free.saturating_add(self.temporary) >= self.bytes_for(goal)
     }
 
+    fn end_pauses(&self, ballast: &Ballast) {
+        for goal in Goal::HIGHEST_FIRST.into_iter().filter(|goal| self.has(*goal)) {
+            goal.pause(ballast).end();
+        }
+    }
+
     fn for_merges(&self, space: Space) -> Space {
         if self.is_starting { space.without_other_writers() } else { space }
     }
@@ -98,8 +112,7 @@ impl Disk {
 
     /// Returns the highest goal that can be reached, and the number of days to drop for it.
     fn plan(&self, free: &[u64]) -> Option<(Goal, usize)> {
-        let mut goals = [Goal::Reserve, Goal::Run, Goal::Start].into_iter();
-        goals.find_map(|goal| Some((goal, days_to_drop(free, self.bytes_for(goal))?)))
+        Goal::HIGHEST_FIRST.into_iter().find_map(|goal| Some((goal, days_to_drop(free, self.bytes_for(goal))?)))
     }
 }
 
@@ -107,13 +120,11 @@ impl Disk {
 #[derive(Debug, Clone, Default)]
 pub(super) struct LastResort {
     drop_when_full: bool,
-    /// The time and the goal of the last drop, unless that goal has been reached since.
-    unmet: Option<(Instant, Goal)>,
 }
 
 impl LastResort {
     pub(super) fn new(drop_when_full: bool) -> LastResort {
-        LastResort { drop_when_full, unmet: None }
+        LastResort { drop_when_full }
     }
 
     /// Allows early drops only under rules version 8. Under earlier rules, a downgrade is still possible, and older
@@ -128,13 +139,13 @@ impl LastResort {
 
     /// Drops the fewest days needed to reach the highest possible [`Goal`].
     pub(super) fn make_room(
-        &mut self,
+        &self,
         db: &StateDb,
         ballast: &Ballast,
         now: &Now,
         disk: Disk,
     ) -> Result<Outcome, StoreError> {
-        self.unmet.take_if(|(at, goal)| disk.has(*goal) || at.elapsed() >= DROP_PAUSE);
+        disk.end_pauses(ballast);
         if disk.has(Goal::Reserve) {
             return Ok(Outcome::Enough);
         }
@@ -150,7 +161,7 @@ impl LastResort {
         let Some((goal, count)) = plan.filter(|(goal, _)| !disk.has(*goal)) else {
             return Ok(Outcome::Kept(Kept::NotEnough));
         };
-        if count > 0 && self.unmet.is_some_and(|(_, unmet)| goal >= unmet) {
+        if count > 0 && Goal::HIGHEST_FIRST.into_iter().any(|unmet| unmet <= goal && unmet.pause(ballast).is_active()) {
             return Ok(Outcome::Kept(Kept::NotFreed));
         }
 
@@ -159,7 +170,7 @@ impl LastResort {
                 if !retention::drop_upto(db, upto, &now.position, &now.settings, retention::Cause::NoRoom)? {
                     return Ok(Outcome::Kept(Kept::NoCheckpoint));
                 }
-                self.unmet = Some((Instant::now(), goal));
+                goal.pause(ballast).begin();
                 tracing::warn!(
                     days = count, %last_day, free_bytes = disk.space.free,
                     "the disk is nearly full, so the oldest usage records were dropped early; daily totals and all \
@@ -190,6 +201,7 @@ pub(crate) fn before_start(db: &StateDb, ballast: &Ballast, now: &Now, drop_when
     if let Outcome::Kept(why) = LastResort::new(drop_when_full).make_room(db, ballast, now, disk)? {
         tracing::warn!(free_bytes = disk.space.free, %why, "starting on a nearly full disk");
     }
+    Disk::measure(db, ballast)?.end_pauses(ballast);
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod delta;
+mod drop_pause;
 pub(crate) mod flusher;
 mod forecast;
 pub(crate) mod journal;

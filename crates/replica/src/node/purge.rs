@@ -81,25 +81,15 @@ async fn interrupt_slow_followers(shared: &Shared, raft: &Raft, upto: u64) {
 /// Takes a new snapshot so that the log can be purged. Returns false on timeout.
 pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
     let applied = *shared.published.applied().borrow();
-    if raft.trigger().snapshot().await.is_err() {
-        return false;
-    }
-    let fresh = async {
-        while shared.snapshots.index() < Some(applied) {
-            sleep(SNAPSHOT_POLL_INTERVAL).await;
-        }
-    };
-    // openraft learns of the snapshot with a short delay, and ignores a purge beyond the last snapshot it knows.
-    timeout(SNAPSHOT_TIMEOUT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
-}
-
-/// Waits until openraft knows about the newest snapshot. Returns false on timeout.
-async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
-    let wanted = shared.snapshots.index();
+    // openraft ignores the trigger while it is building an older snapshot, and a purge beyond the last one that it knows.
     let known = async {
-        while raft.metrics().borrow_watched().snapshot.map(|log| log.index) < wanted {
+        while raft.trigger().snapshot().await.is_ok() {
             sleep(SNAPSHOT_POLL_INTERVAL).await;
+            if raft.metrics().borrow_watched().snapshot.is_some_and(|log| log.index >= applied) {
+                return true;
+            }
         }
+        false
     };
-    timeout(SNAPSHOT_TIMEOUT, known).await.is_ok()
+    timeout(SNAPSHOT_TIMEOUT, known).await.unwrap_or(false)
 }

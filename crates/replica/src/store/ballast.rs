@@ -29,6 +29,11 @@ impl Ballast {
         Ballast { dir: data_dir.to_owned() }
     }
 
+    /// Returns the path of another file in the same directory.
+    pub(crate) fn sibling(&self, name: &str) -> PathBuf {
+        self.dir.join(name)
+    }
+
     /// Returns the size of a complete ballast on this file system.
     pub(crate) fn full_bytes(space: Space) -> u64 {
         MAX_BYTES.min(space.total / 64)

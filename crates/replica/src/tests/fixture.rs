@@ -14,7 +14,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{SlaveId, sha256};
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::slave::{Report, Row};
-use quartermaster_testkit::{noon_zone, wait_for_async};
+use quartermaster_testkit::{free_address, noon_zone, wait_for_async};
 use quartermaster_types::api::MemberRole;
 use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
@@ -84,7 +84,9 @@ impl Fixture {
 
     /// A new port for a node, and the address at which its peers reach it.
     fn listen(&self, id: u64) -> (TcpListener, String) {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let listener =
+            TcpListener::bind(self.network.as_ref().map_or_else(free_address, |_| ([127, 0, 0, 1], 0).into()))
+                .expect("a port");
         let port = listener.local_addr().expect("an address");
         (listener, self.network.as_ref().map_or(port, |network| network.attach(id, port)).to_string())
     }

@@ -7,12 +7,13 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
 
 use super::Header;
+use crate::apply::drop_pause::DropPause;
 use crate::apply::retention::{self, Cause};
 use crate::apply::{kept_checkpoints, room};
 use crate::node::shared::Shared;
 use crate::peers::messages::Disk;
 use crate::peers::snapshot_send::check_space;
-use crate::store::{StateDb, StoreError};
+use crate::store::{StateDb, StoreError, bytes_held_by};
 
 /// Fails unless the disk has room for a snapshot of this size.
 pub(crate) fn check_room(shared: &Shared, bytes: u64) -> io::Result<()> {
@@ -33,7 +34,13 @@ pub(super) fn make_room(shared: &Shared, header: &Header, settings: &Settings) -
     shared.snapshots.release();
     let dropped = shared.journal.with_db(|db| drop_days(shared, db, header, settings));
     dropped.map_err(io::Error::other)?;
-    check_room(shared, header.bytes)
+    check_room(shared, header.bytes)?;
+    pause(shared).end();
+    Ok(())
+}
+
+fn pause(shared: &Shared) -> DropPause {
+    DropPause(shared.dirs.root.join("dropped-for-snapshot"))
 }
 
 /// Drops the fewest days that make room, and only days that this node would have dropped had it been running.
@@ -44,7 +51,10 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
 
     let expired = if header.dropped_for_room { 0 } else { header.dropped };
     let mut limit = expired;
-    if shared.drop_when_full && shared.published.newest().state.rules.drops_usage_when_full() {
+    if shared.drop_when_full
+        && shared.published.newest().state.rules.drops_usage_when_full()
+        && !pause(shared).is_active()
+    {
         limit = limit.max(room::droppable(days, Day(last_day.0 + 1), dropped).last().map_or(0, |(_, end)| *end));
     }
     // The node must be able to restart from its own checkpoint if the transfer fails.
@@ -54,18 +64,20 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     let mut ends = vec![dropped];
     ends.extend(days.iter().map(|(_, end)| *end).filter(|end| (dropped + 1..=limit).contains(end)));
 
+    // A transfer that this one replaces may not have removed its files yet.
+    let needed = header.bytes.saturating_sub(bytes_held_by(&shared.dirs.received()));
     let space = db.space()?;
     let checkpoints = kept_checkpoints::older(db)?;
     let is_enough = |&(&end, rows): &(&u64, u64)| {
         let checkpoints: u64 = checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum();
-        check_space(Disk { free_bytes: space.free + rows + checkpoints, total_bytes: space.total }, header.bytes)
-            .is_ok()
+        check_space(Disk { free_bytes: space.free + rows + checkpoints, total_bytes: space.total }, needed).is_ok()
     };
     let Some((&upto, _)) = ends.iter().zip(db.freed_by_dropping(&ends, space)?).find(is_enough) else { return Ok(()) };
 
     if upto > dropped {
         let cause = if upto <= expired { Cause::Expired } else { Cause::NoRoom };
         retention::drop_upto(db, upto, &header.position, settings, cause)?;
+        pause(shared).begin();
         tracing::warn!(last = upto, "dropped the oldest usage records to make room for those that this node missed");
     }
 

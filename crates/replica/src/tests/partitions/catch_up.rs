@@ -38,15 +38,17 @@ async fn miss(testbed: &Testbed, numbers: Range<u64>) {
     for id in [1, 2] {
         wait_for_purge(&testbed.node(id)).await;
     }
+    testbed.network.delivered.lock().expect("not poisoned").clear();
 }
 
-/// Checks that a node catches up by snapshot, and receives less than twice the reports that it has missed.
-async fn assert_receives_little(node: &Node, missed: u64) {
+/// Checks that node 3 catches up by snapshot, and receives less than twice the reports that it has missed.
+async fn assert_receives_little(testbed: &Testbed, missed: u64) {
+    let node = testbed.node(3);
     node.wait_until_serving().await;
     let shared = node.cluster.parts();
-    let received: u64 = shared.peers.traffic().values().map(|traffic| traffic.received_bytes).sum();
+    let received = testbed.network.delivered.lock().expect("not poisoned")[&3];
     assert!(shared.snapshots.installed().is_some());
-    assert!(received < 2 * missed * REPORT_BYTES, "{received} bytes");
+    assert!((missed / 2..2 * missed).contains(&(received / REPORT_BYTES)), "{received} bytes");
 }
 
 async fn assert_caught_up(testbed: &Testbed) {
@@ -68,7 +70,7 @@ async fn a_returning_follower_receives_only_what_it_missed() {
     miss(&testbed, 100..116).await;
 
     testbed.set_faults(&[]).await;
-    assert_receives_little(&testbed.node(3), 16).await;
+    assert_receives_little(&testbed, 16).await;
     assert_caught_up(&testbed).await;
 }
 
@@ -100,7 +102,7 @@ async fn a_follower_catches_up_although_the_log_is_purged_during_the_transfer() 
     wait_until("the transfer begins", || is_sending(1) || is_sending(2)).await;
     write(&testbed.node(1), 84..96).await;
     wait_for_purge(&testbed.node(1)).await;
-    assert_receives_little(&testbed.node(3), 36).await;
+    assert_receives_little(&testbed, 36).await;
     assert_caught_up(&testbed).await;
 }
 

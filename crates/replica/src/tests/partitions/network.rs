@@ -49,6 +49,8 @@ pub(crate) struct Network {
     dropped: watch::Sender<Vec<u64>>,
     /// Until when each throttled link is busy.
     busy: Mutex<BTreeMap<Direction, Instant>>,
+    /// The bytes that each node has received.
+    pub(super) delivered: Mutex<BTreeMap<u64, u64>>,
     proxies: Mutex<BTreeMap<u64, SocketAddr>>,
     ports: Mutex<BTreeMap<u64, SocketAddr>>,
 }
@@ -181,6 +183,7 @@ impl Network {
                 if self.link(direction).drops {
                     self.wait_for(direction, |link| !link.drops).await;
                 }
+                *self.delivered.lock().expect("not poisoned").entry(direction.1).or_default() += packet.len() as u64;
                 sink.write_all(&packet).await?;
             }
             self.wait_for(direction, |link| !link.drops).await;
