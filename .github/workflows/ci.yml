@@ -63,6 +63,8 @@ jobs:
       - uses: ./.github/actions/prepare
         with: { cache: soak }
       - run: scripts/soak smoke
+        # Debian has no package of it.
+        env: { QM_ALLOW_SKIP: fluent-bit }
 
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'

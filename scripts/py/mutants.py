@@ -473,12 +473,18 @@ def main():
     target = PROJECT / "target" / "mutants"
     reuse_dependencies(target)
     missed = 0
+    passing = []
     with tempfile.TemporaryDirectory(prefix="quartermaster-mutants-") as folder:
         tree = Path(folder) / "tree"
         subprocess.run(["git", "clone", "--quiet", "--shared", str(PROJECT), str(tree)], check=True)
         for mutant in MUTANTS:
             if wanted and not any(word in mutant.name for word in wanted):
                 continue
+            if mutant.tests not in passing:
+                without = outcome(mutant._replace(wrong=mutant.right), tree, target)
+                if without != "NOT FOUND":
+                    raise SystemExit(f"{mutant.name}: its tests fail even without the bug: {without}")
+                passing.append(mutant.tests)
             said = outcome(mutant, tree, target)
             missed += not said.startswith("found")
             print(f"{mutant.name}: {said}", flush=True)

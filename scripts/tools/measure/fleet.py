@@ -22,8 +22,9 @@ from measure.balancer import configuration
 
 # The generator starts its clients over this time, which is also the default report interval.
 WARM_UP_SECONDS = 60
-# A generator has one thread, and needs an open file for each connected job.
+# A generator has one thread, and needs an open file for each connected client.
 MAX_JOBS_PER_GENERATOR = 12_000
+MAX_AGENTS_PER_GENERATOR = 25_000
 
 
 class Site:
@@ -86,7 +87,9 @@ class Site:
             self.generate("--jobs", min(MAX_JOBS_PER_GENERATOR, total - first), *self.login("batch"), *arguments)
 
     def start_agents(self, count: int) -> None:
-        self.generate("--agents", self.scaled(count), "--addresses", 200, *self.login("agent"))
+        total = self.scaled(count)
+        for first in range(0, total, MAX_AGENTS_PER_GENERATOR):
+            self.generate("--agents", min(MAX_AGENTS_PER_GENERATOR, total - first), "--addresses", 200, *self.login("agent"))
 
     def watch_status(self, seconds: float) -> bool:
         """Checks that `status` keeps responding. Returns whether it reported overload."""
@@ -205,7 +208,7 @@ def handover(site: Site) -> None:
             time.sleep(0.1)
 
             started = time.monotonic()
-            holder.raw("DELETE", f"/api/v1/sessions/{held}")
+            holder.call("DELETE", f"sessions/{held}")
             handovers.append(granted.result() - started)
             held = queued
     say(f"medians: write {1_000 * statistics.median(writes):.1f} ms, handover {1_000 * statistics.median(handovers):.1f} ms")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from compat import parse_toml
 from testkit import ROOT
-from testkit.checks import Problem, expect
+from testkit.checks import Problem, expect, skip
 from testkit.process import run
 from testkit.tool import run_main
 
@@ -134,7 +134,8 @@ def main() -> None:
         return
     check_files(options.binary.resolve())
     if not shutil.which("helm"):
-        raise Problem("helm not found; `scripts/test chart` installs it")
+        skip("helm", "the chart is not rendered without Helm, which `scripts/test chart` installs with micromamba")
+        return
 
     with tempfile.TemporaryDirectory() as folder:
         chart = Path(shutil.copytree(CHART, Path(folder, "chart"), symlinks=True))

@@ -54,9 +54,12 @@ def campaign(folder: Path) -> None:
     # Git converts line endings by default on Windows.
     system("sh", "-c", 'umask 077; git clone --quiet --config core.autocrlf=true "$0" "$1"', ROOT, clone)
     os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
-    # Without BuildKit, images that are built at the same time share no layer.
-    os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
+    # Without BuildKit, images that are built at the same time share no layer. Compose 1 builds one at a time anyway.
+    if not compose("version", "--short").startswith("1."):
+        os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
     began = time.monotonic()
+    # With an override file, Compose 1 may try to pull the image for n2 before it has built it for n1.
+    compose("build", "n1", show=True)
     compose("up", "--detach", show=True)
     say(f"`docker compose up` took {time.monotonic() - began:.0f} s")
     stack.wait_until_serving()

@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 from packages.debian import unpack_packages
-from testkit.checks import Pending, Problem, expect, expect_equal, say, wait_until
+from testkit.checks import Pending, Problem, expect, expect_equal, say, skip, wait_until
 from testkit.cluster import LARGE_LICENSE, Cluster, start_cluster
 from testkit.node import current_binary
 from testkit.process import run
@@ -162,7 +162,7 @@ def main() -> None:
     names = options.recipe or list(KINDS)
     if "fluent-bit" in names and not FluentBit.program:
         expect(not options.recipe, "Fluent Bit is installed, or named by QM_FLUENT_BIT")
-        say("fluent-bit: NOT RUN, because it is neither installed nor named by QM_FLUENT_BIT")
+        skip("fluent-bit", "Fluent Bit is neither installed nor named by QM_FLUENT_BIT")
         names.remove("fluent-bit")
 
     with temp_dir() as work, start_cluster(work, 1) as cluster, ThreadPoolExecutor(len(names)) as threads:
