@@ -23,7 +23,7 @@ groups:
       - record: quartermaster:pool_owner:info
         expr: group by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_info{owner!=""} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
       - record: quartermaster:seats_in_use:ratio
-        expr: max by (job, cluster, namespace, service, product) (quartermaster_seats_in_use and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, product) (quartermaster_seats_limit and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)
+        expr: max by (job, cluster, namespace, service, product) ((quartermaster_seats_in_use + quartermaster_seats_outside or quartermaster_seats_in_use) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, product) (quartermaster_seats_limit and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)
       # These two metrics have their own `cluster` label, which Prometheus only renames if the target has one too.
       - record: quartermaster:shards_in_use:ratio
         expr: max by (job, cluster, namespace, service, shard_type) ((label_replace(bdb_shards_used{exported_cluster=""}, "cluster", "", "", "") or bdb_shards_used) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, shard_type) ((label_replace(license_shards_limit{exported_cluster=""}, "cluster", "", "", "") or license_shards_limit) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)

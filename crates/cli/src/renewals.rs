@@ -44,7 +44,7 @@ fn tables(renewals: &Renewals) -> Vec<String> {
     let Renewals { within_days, from, to, .. } = renewals;
     let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "PEAK USE", "DAYS ABOVE"];
     let licenses = grid(&heads, renewals.separate_licenses().iter().flat_map(license_rows).collect(), &[4, 5]);
-    let none = if licenses.is_empty() { ": none" } else { "" };
+    let none = if renewals.licenses.is_empty() { ": none" } else { "" };
     let heads = ["STACK", "QUOTA", "MEDIAN", "P90", "P95", "P99", "PEAK", "IDLE DAYS", "DAYS OVER"];
     let mut all = vec![
         format!("Licenses that expire within {within_days} days{none}\n{licenses}{}", contracts(&renewals.contracts)),
@@ -67,7 +67,7 @@ fn contracts(all: &[ExpiringContract]) -> String {
         ]
     };
     grid(
-        &["SOURCE", "EXPIRES", "FEATURES", "LOSE SEATS", "JOBS WAITED", "SHORT WITHOUT RENEWAL"],
+        &["SOURCE", "EXPIRES", "FEATURES", "REDUCED FEATURES", "JOBS WAITED", "SHORT WITHOUT RENEWAL"],
         all.iter().map(row).collect(),
         &[2, 3],
     )

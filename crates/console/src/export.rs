@@ -18,9 +18,9 @@ use super::visit::Visit;
 /// Number of rows that are fetched at a time.
 const CHUNK: usize = 1_000;
 /// The parameters that choose rows.
-const FILTERS: [&str; 14] = [
+const FILTERS: [&str; 16] = [
     "search", "state", "stack", "pool", "type", "user", "severity", "actor", "kind", "outcome", "object", "audit",
-    "from", "to",
+    "from", "to", "source", "feature",
 ];
 
 /// The last two are the sums of its terms.
@@ -56,8 +56,19 @@ const WATCHED_COLUMNS: &[&str] = &[
     name!(WatchedLicense.estimated),
 ];
 
+const HOLDER_COLUMNS: &[&str] = &[
+    name!(SourceHolder.source),
+    name!(SourceHolder.feature),
+    name!(FeatureHolder.name),
+    name!(FeatureHolder.user),
+    name!(FeatureHolder.seats),
+    name!(FeatureHolder.state),
+    name!(FeatureHolder.since),
+    name!(SourceHolder.read_at),
+];
+
 /// The lists by their path in the API, and their columns.
-const LISTS: [(&str, &[&str]); 15] = [
+const LISTS: [(&str, &[&str]); 17] = [
     ("licenses", LICENSE_COLUMNS),
     ("keys", names!(Key: id label algorithm trusted_since distrusted_since public_key)),
     (
@@ -76,6 +87,8 @@ const LISTS: [(&str, &[&str]); 15] = [
     ),
     ("sources", names!(Source: name kind state problem tried_at read_at next_expiry)),
     ("source-licenses", WATCHED_COLUMNS),
+    ("source-features", names!(SourceFeature: source feature issued used reserved queued read_at)),
+    ("source-holders", HOLDER_COLUMNS),
     ("messages", names!(Message: id severity category created text stack pool slave license)),
     (
         "seats",

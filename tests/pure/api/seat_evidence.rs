@@ -129,6 +129,20 @@ async fn only_a_request_that_cannot_fit_is_passed() {
 }
 
 #[tokio::test]
+async fn the_servers_queue_does_not_block_the_seats_reserved_for_jobs() {
+    let estate = bound(20, 0).await;
+    estate
+        .ask(
+            200,
+            "PUT seats/sim/binding",
+            json!({"source": "eda", "feature": "simulator", "reservations": ["GROUP ci"]}),
+        )
+        .await;
+    read(&estate, 20, 7, &[("reserved", "GROUP ci", 8), ("queued", "desk", 6)]).await;
+    assert_eq!(estate.get("seats/sim").await["free"], 8);
+}
+
+#[tokio::test]
 async fn a_job_outlasts_the_outage_of_one_of_two_servers() {
     let estate = bound(20, 0).await;
     read(&estate, 20, 15, &[]).await;
@@ -155,7 +169,7 @@ async fn status_warns_of_a_job_that_the_server_never_lists() {
 async fn figures(jobs: &[u64], must_wait: bool) -> Value {
     let estate = bound(20, 0).await;
     estate.ask(201, "POST users", json!({"name": "lab", "password": PASSWORD, "roles": ["seat_holder"]})).await;
-    estate.ask(201, "PUT user-groups/team", json!({"members": ["admin"]})).await;
+    estate.ask(200, "PUT user-groups/team", json!({"members": ["admin"]})).await;
     for (principal, seats) in [("user:admin", 4), ("group:team", 8), ("user:lab", 6)] {
         estate.ask(200, &format!("PUT seats/sim/reservations/{principal}"), json!({"seats": seats})).await;
     }

@@ -79,7 +79,7 @@ async fn a_bound_feature_survives_the_limit() {
 async fn a_reading_removes_no_history_and_no_known_date() {
     let estate = Estate::new();
     report(&estate, reading(0..100)).await;
-    estate.at(DAY);
+    estate.at(30_000);
     let mut partial = reading(50..100);
     for license in partial["licenses"].as_array_mut().unwrap() {
         license["kind"] = json!("expiry unknown");
@@ -105,6 +105,7 @@ async fn a_contract_is_one_row_and_one_warning() {
     estate.at(20_000);
     report(&estate, reading(0..300)).await;
 
+    assert_eq!(estate.get("renewals").await["contracts"][0]["unobserved"], 300, "the default period ends yesterday");
     let contracts = &estate.get("renewals?from=2026-11-22&to=2026-11-22").await["contracts"];
     assert_eq!(lines(contracts, &["source", "expires", "features", "waited_ms"]), [format!("eda {SOON} 300 20000")]);
     assert_eq!(lines(&contracts[0]["short"], &["name", "peak", "after"]), ["f7 8 5"]);

@@ -105,7 +105,7 @@ async fn wrong_reports_are_refused() {
         json!({"kind": "redis", "problem": "error", "day": "1900-01-01"}),
         with(vec![meter("m".to_owned()); 2]),
         with(vec![meter("m".repeat(201))]),
-        with((0..1_001).map(|number| meter(number.to_string())).collect()),
+        with((0..5_001).map(|number| meter(number.to_string())).collect()),
     ] {
         let (status, text) =
             estate.cluster.ask_as("admin", "POST", "/api/v1/sources/a/readings", &wrong.to_string()).await;

@@ -19,7 +19,7 @@ pub(super) struct Found {
     /// The hosts that hold seats, if the source was read with a status program.
     pub(super) holders: Option<SourceHolders>,
     pub(super) survey: Option<SourceSurvey>,
-    /// The lines of a status program that were not understood.
+    /// The lines of a status program that were not understood. In a partial survey, the first says what is down.
     pub(super) unclear: Vec<String>,
     /// Why the reading is incomplete.
     pub(super) partial: Option<Failed>,

@@ -201,12 +201,17 @@ impl Reader {
         let verdict = (!is_verdict_partial && !is_implied).then_some(verdict);
         let day = date(at).and_then(|date| date.to_string().parse::<Date>().ok());
         let (problem, why) = partial.map(|failed| (failed.problem, failed.why)).unzip();
+        let is_partial = survey.as_ref().is_some_and(|survey| survey.partial);
+        let outage = unclear
+            .first()
+            .filter(|_| is_partial)
+            .map(|line| format!("a part of the server is down: {}", fields::tidy(line)));
         let report =
             SourceReport { kind: self.config.kind, day, licenses: Some(licenses), meters: Some(meters), problem };
         let mut report = SourceReading::new(report, verdict);
         report.holders = holders;
         report.survey = survey;
-        Checked { name: self.config.name.clone(), report, why: why.unwrap_or_default(), unclear }
+        Checked { name: self.config.name.clone(), report, why: why.or(outage).unwrap_or_default(), unclear }
     }
 
     fn failed(&self, Failed { problem, why, .. }: Failed) -> Checked {

@@ -58,7 +58,7 @@ fn contracts(visit: &Visit, all: &[ExpiringContract]) -> Section {
             Cell::text(one.shortfalls()),
         ]
     };
-    let heads = ["Source", "Expires", "Features", "Lose seats", "Jobs waited", "Short without renewal"];
+    let heads = ["Source", "Expires", "Features", "Reduced features", "Jobs waited", "Short without renewal"];
     Section::new("Expiring contracts")
         .block(Block::Table(Table::new(&heads, all.iter().take(MAX_ROWS).map(row))))
         .blocks(period_form::truncation(all.len(), MAX_ROWS, "contracts"))

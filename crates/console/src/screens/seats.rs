@@ -142,6 +142,7 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
             format!("jobs held at most {} of {}", grouped(peak(day)), grouped(day.count))
         }
         Some(day) => format!("at most {} of {}", grouped(day.peak_used), grouped(day.count)),
+        None if days.iter().any(|day| day.peak_seats.is_some()) => "no job held a seat".to_owned(),
         None => "no seat was used".to_owned(),
     };
     let has_denials = days.iter().any(|day| day.true_denials > 0);

@@ -62,6 +62,8 @@ pub struct ExpiringContract {
     pub features: u64,
     /// The number of features that lose seats.
     pub reduced: u64,
+    /// The number of those that were not read in the period, so that their use is unknown.
+    pub unobserved: u64,
     /// The losses of the features whose peak use exceeds what remains, the largest shortfall first.
     pub short: Vec<ExpiryLoss>,
     /// The total time that jobs have waited for these features in the period; null if none of them is bound.
@@ -77,6 +79,9 @@ impl ExpiringContract {
             |loss: &ExpiryLoss| format!("{} (peak {}, {} left)", loss.name, loss.peak.unwrap_or(0), loss.after);
         let named = self.short.iter().take(MAX_NAMED).map(describe).collect::<Vec<_>>().join(", ");
         match self.short.len().saturating_sub(MAX_NAMED) {
+            _ if self.short.is_empty() && self.unobserved > 0 => {
+                format!("unknown: {} not read in this period", self.unobserved)
+            }
             _ if self.short.is_empty() => "none seen".to_owned(),
             0 => named,
             more => format!("{named} and {more} more"),

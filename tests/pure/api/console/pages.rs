@@ -220,3 +220,24 @@ async fn a_source_page_shows_licenses_usage_and_history() {
         assert!(file.replace('"', "").contains(row), "{file}");
     }
 }
+
+#[tokio::test]
+async fn a_features_page_shows_its_holders() {
+    let desk = Desk::new().await;
+    desk.cluster.upgrade();
+    let report = r#"{"kind": "rlm", "licenses": [], "holders": {"interval_ms": 30000, "hosts": {"a": {"<i>desk": 4}}},
+        "meters": [{"name": "a", "unit": "seats", "daily": false, "limit": 5, "used": 4}]}"#;
+    assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/eda/readings", report).await.0, 204);
+    for (page, words) in [
+        ("sources", "/ui/feature?"),
+        ("feature?source=eda&name=a", "desk"),
+        ("do/bind-seats?source=eda", r#"value="eda""#),
+    ] {
+        let html = desk.get(&format!("/ui/{page}")).await.text;
+        assert!(html.contains(words) && !html.contains("<i>"), "{html}");
+    }
+    for (list, row) in [("source-features", "eda,a,5,4,0,0,"), ("source-holders", "eda,a,<i>desk,,4,checked_out")] {
+        let file = desk.get(&format!("/ui/export/{list}.csv?source=eda&feature=a")).await.text;
+        assert!(file.replace('"', "").contains(row), "{file}");
+    }
+}

@@ -134,7 +134,7 @@ fn host_position(words: &[&str]) -> Option<usize> {
 
     // Without a display, a first and last name leave it open where the host is. The last name must not be sent as one.
     let is_name = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase);
-    let has_full_name = words.len() > 3 && words[..2].iter().all(is_name);
+    let has_full_name = words.len() > 2 && words[..2].iter().all(is_name);
     (words.len() > 1 && !has_full_name).then_some(1)
 }
 

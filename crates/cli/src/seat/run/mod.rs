@@ -210,63 +210,56 @@ impl Run {
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
         let group = processes::group_of(process::getpid());
 
-        for requeue in 1..=self.max_requeues {
-            let (outcome, next_signals) =
-                self.attempt(context, &client, &mut requests, (signals, wrapper), true).await?;
+        let mut requeues = 0;
+        let mut refused = Vec::new();
+        loop {
+            let started = Instant::now();
+            let cancel = CancellationToken::new();
+            let mut cancelled_by = None;
+            let watch_signals = async {
+                cancelled_by = Some(terminating_signal(&mut signals, wrapper).await);
+                cancel.cancel();
+                std::future::pending().await
+            };
+            let taken = tokio::select! {
+                biased;
+                never = watch_signals => never,
+                taken = seats::take_all_after(&refused, &client, &requests, &cancel) => taken,
+            };
+            if let Some(signal) = cancelled_by {
+                seats::release_all(taken.unwrap_or_default()).await;
+                return Ok(Outcome::from_signal(signal));
+            }
+
+            let seats = taken?;
+            let waited = started.elapsed();
+            let ids = seats.iter().map(|seat| seat.details().seat).collect();
+            let job = match Job::start(|| self.spawn(context, &seats), signals, wrapper) {
+                Ok(job) => job,
+                Err(error) => {
+                    seats::release_all(seats).await;
+                    let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
+                    let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
+                    return Err(RunError { code, failure });
+                }
+            };
+            let max = self.max_requeues;
+            let (outcome, next_signals) = self.run_job(job, &client, requests.clone(), seats, requeues < max).await;
             let Some(next_signals) = next_signals else { return Ok(outcome) };
+
             signals = next_signals;
+            refused = ids;
+            requeues += 1;
+            for request in &mut requests {
+                request.wait = request.wait.map(|wait| wait.saturating_sub(waited));
+            }
             let code = outcome.code();
             messages::say(&format!(
-                "the program got no license (exit code {code}); queueing again ({requeue} of {})",
-                self.max_requeues
+                "the program got no license (exit code {code}); queueing again ({requeues} of {max})"
             ));
             // The program must start in the wrapper's process group again.
             if let Err(error) = process::setpgid(None, group) {
                 messages::say(&format!("warning: cannot rejoin the job's process group: {error}"));
-            }
-        }
-        Ok(self.attempt(context, &client, &mut requests, (signals, wrapper), false).await?.0)
-    }
-
-    /// Waits for the seats and runs the program once. If the job is to queue again, also returns the signals for the next
-    /// attempt, which are collected from the moment that the program has ended.
-    async fn attempt(
-        &self,
-        context: &Context,
-        client: &Client,
-        requests: &mut [SeatRequest],
-        (mut signals, wrapper): (Signals, Pid),
-        may_requeue: bool,
-    ) -> Result<(Outcome, Option<Signals>), RunError> {
-        let started = Instant::now();
-        let cancel = CancellationToken::new();
-        let mut cancelled_by = None;
-        let watch_signals = async {
-            cancelled_by = Some(terminating_signal(&mut signals, wrapper).await);
-            cancel.cancel();
-            std::future::pending().await
-        };
-        let taken = tokio::select! {
-            biased;
-            never = watch_signals => never,
-            taken = seats::take_all(client, requests, &cancel) => taken,
-        };
-        if let Some(signal) = cancelled_by {
-            seats::release_all(taken.unwrap_or_default()).await;
-            return Ok((Outcome::from_signal(signal), None));
-        }
-        let seats = taken?;
-        for request in &mut *requests {
-            request.wait = request.wait.map(|wait| wait.saturating_sub(started.elapsed()));
-        }
-
-        match Job::start(|| self.spawn(context, &seats), signals, wrapper) {
-            Ok(job) => Ok(self.run_job(job, client, requests.to_vec(), seats, may_requeue).await),
-            Err(error) => {
-                seats::release_all(seats).await;
-                let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
-                let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
-                Err(RunError { code, failure })
             }
         }
     }
@@ -291,7 +284,8 @@ impl Run {
         }
     }
 
-    /// Holds the seats until the last process of the job has exited, then returns them.
+    /// Holds the seats until the last process of the job has exited, then returns them. If the job is to queue again, the
+    /// result includes the signals for that wait, which are collected from the moment that the program has ended.
     async fn run_job(
         &self,
         mut job: Job,

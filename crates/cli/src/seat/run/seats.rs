@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use futures_util::future::{join_all, select_all};
 use quartermaster_client::{Client, JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
+use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::job::Control;
@@ -32,7 +33,7 @@ pub(super) enum OnLoss {
 ///
 /// Every job takes its seats in the order of their type names. A job therefore only waits for types that sort after
 /// those it holds, and no cycle of waiting jobs can form.
-pub(super) async fn take_all(
+async fn take_all(
     client: &Client,
     requests: &[SeatRequest],
     cancel: &CancellationToken,
@@ -83,6 +84,23 @@ async fn first_loss(seats: &mut BTreeMap<usize, Seat>) -> Loss {
 
 pub(super) async fn release_all(seats: Vec<Seat>) {
     join_all(seats.into_iter().map(release)).await;
+}
+
+/// Like [`take_all`], for a job whose program got no license while it had the `refused` seats, if there are any.
+pub(super) async fn take_all_after(
+    refused: &[u64],
+    client: &Client,
+    requests: &[SeatRequest],
+    cancel: &CancellationToken,
+) -> Result<Vec<Seat>, RunError> {
+    let pause = sleep(Duration::from_millis(DEFAULT_INTERVAL_MS));
+    let seats = take_all(client, requests, cancel).await?;
+
+    // A cluster that waits for a new reading also keeps the job's id. With any other, all requeues would be used up at once.
+    if !refused.is_empty() && !seats.iter().any(|seat| refused.contains(&seat.details().seat)) {
+        cancel.run_until_cancelled(pause).await;
+    }
+    Ok(seats)
 }
 
 async fn release(seat: Seat) {

@@ -280,6 +280,7 @@ fn assess_type(
     let usable = seats.evidence.types.get(seat_type).map_or(&[][..], |evidence| &evidence.usable);
     let mut assessment = Assessment { began, checked_out: used, reserved: 0, queued: 0, confirmed: Vec::new() };
 
+    let mut for_jobs = 0;
     let mut by_host: BTreeMap<Name, (u64, u64)> = BTreeMap::new();
     for (holder, count) in holders_of(&survey.holders, feature) {
         let count = count.min(MAX_SEATS_PER_TERM);
@@ -288,7 +289,7 @@ fn assess_type(
             // A request that can never be served must not stop the queue.
             Holding::Queued if count > issued => {}
             Holding::Queued => by_host.entry(host_key(&holder.name)).or_default().1 += count,
-            Holding::Reserved if usable.iter().any(|name| name.eq_ignore_ascii_case(&holder.name)) => {}
+            Holding::Reserved if usable.iter().any(|name| name.eq_ignore_ascii_case(&holder.name)) => for_jobs += count,
             Holding::Reserved => assessment.reserved += count,
         }
     }
@@ -312,6 +313,11 @@ fn assess_type(
 
     // Where processes share a seat, the lines add up to more than is in use. Ours must then not hide those of others.
     let checked_out = used.saturating_sub(matched).max(of_others.min(used.saturating_sub(matched.min(1))));
+    // Those who wait at the server cannot get the seats that it keeps for our jobs.
+    if for_jobs > 0 {
+        assessment.queued = assessment.queued.min(issued.saturating_sub(checked_out + assessment.reserved + for_jobs));
+    }
+
     let count = Count {
         issued,
         outside: checked_out + assessment.reserved + assessment.queued,

@@ -68,7 +68,9 @@ pub(in crate::api::native) fn features(call: &Call) -> Result {
         if ![&meter.name, source_name].into_iter().chain(seat_type).any(|text| search.is_in(text)) {
             continue;
         }
-        let used = current(source, meter, state.now);
+        // A feature that the last reading lacks may be on a server that is down.
+        let read_at = source.series.get(&meter.name).map(|series| series.at);
+        let used = current(source, meter, state.now).filter(|_| read_at == source.read);
         let sum = |holding| {
             let holders =
                 holders_of(&source.survey.holders, &meter.name).filter(|(holder, _)| holder.holding == holding);
@@ -83,7 +85,7 @@ pub(in crate::api::native) fn features(call: &Call) -> Result {
             reserved: sum(Holding::Reserved),
             queued: sum(Holding::Queued),
             seat_type: seat_type.map(ToString::to_string),
-            read_at: source.series.get(&meter.name).map(|series| series.at.into()),
+            read_at: read_at.map(Into::into),
         });
     }
 

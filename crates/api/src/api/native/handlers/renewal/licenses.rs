@@ -45,6 +45,7 @@ pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<Ex
         let contract = all.entry((license.expires, source)).or_insert_with(new);
         contract.features += 1;
         contract.reduced += u64::from(!license.losses.is_empty());
+        contract.unobserved += u64::from(license.losses.iter().any(|loss| loss.peak.is_none()));
         contract.short.extend(license.losses.iter().filter(|loss| loss.peak > Some(loss.after)).cloned());
         if let Some(ms) = waits.get(&(source, &license.label)) {
             contract.waited_ms = Some(ms.saturating_add(contract.waited_ms.unwrap_or(0)));

@@ -118,7 +118,10 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
     };
     let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
         // The queue sees only a part of the demand, so it cannot say that any seats are unused.
-        _ if is_bound => format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included."),
+        _ if is_bound && peak.is_some() => {
+            format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included.")
+        }
+        _ if is_bound => "No job was recorded in this period.".to_owned(),
         None if peak.is_none() => "No use was recorded in this period.".to_owned(),
         None => format!("Seat time was not measured; {spare}."),
         Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
