@@ -317,7 +317,7 @@ pub(crate) fn large_usage(number: u64, bytes: u64) -> Command {
         epoch: "".into(),
         report_id: number.to_string().into(),
         pool: "".into(),
-        time: None,
+        time: Some(crate::cluster::clock::wall()),
         rows: (0..bytes.div_ceil(SOURCE_BYTES)).map(row).collect(),
         levels: Vec::new(),
     };
