@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::attempt::cause;
 use super::{
-    ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, CONNECT_TIMEOUT, Client, ClientError,
-    Credential, Reply, Request, UNREACHABLE_TIMEOUT, connect_timeout, display_url,
+    ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, AttemptKind, CONNECT_TIMEOUT, Client,
+    ClientError, Credential, Reply, Request, UNREACHABLE_TIMEOUT, connect_timeout, display_url,
 };
 
 /// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
@@ -28,6 +28,9 @@ const MIN_TIME_LEFT: Duration = Duration::from_millis(50);
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// Connecting times out at least this long before its attempt does, so that we know that nothing was sent.
 const CONNECT_MARGIN: Duration = Duration::from_millis(5);
+
+/// The delay for usage reports if no node has responded, and one has closed the connection as an overloaded one does.
+const OVERLOAD_PAUSE: Duration = Duration::from_secs(30);
 
 /// In a request, this header asks for the URLs of the cluster's members. In the response, it lists them, separated by
 /// spaces.
@@ -140,7 +143,16 @@ impl Client {
                     return Err(tries.give_up(&request));
                 }
             }
-            let patience = if is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
+
+            // A node cannot tell clients apart before the handshake, so reports make way, and everything else persists.
+            let is_overloaded =
+                !tries.connected && tries.last.iter().any(|one| one.kind() == AttemptKind::ConnectionClosed);
+            if is_overloaded && request.left.is_some() && !is_slow.contains(&true) {
+                return Err(ClientError::NotServed { tried: tries.last, retry_after: Some(OVERLOAD_PAUSE) });
+            }
+
+            let patience =
+                if is_overloaded || is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
             let patience = self.inner.unreachable_patience.unwrap_or(patience);
             let is_unreachable = !tries.connected && !is_resolving && begin.elapsed() >= patience;
             if (outdated && !may_serve) || is_unreachable {

@@ -337,3 +337,17 @@ fn a_borrow_response_from_before_0_3_is_accepted() {
     let borrow: types::BorrowAnswer = serde_json::from_str(body).expect("`shortened` is optional");
     assert_eq!((borrow.seat.seat, borrow.shortened), (7, false));
 }
+
+#[tokio::test]
+async fn reports_make_way_when_a_node_closes_connections_before_the_handshake() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = client(&[&format!("https://{}", listener.local_addr().unwrap())], 60_000);
+    let close = async {
+        let (stream, _) = listener.accept().await.unwrap();
+        stream.readable().await.unwrap();
+    };
+
+    let left = Arc::default();
+    let (delivery, ()) = tokio::join!(client.deliver_reports(&[], &left), close);
+    assert_eq!(delivery.err().and_then(|error| error.retry_after()), Some(Duration::from_secs(30)));
+}

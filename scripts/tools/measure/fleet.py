@@ -3,7 +3,10 @@
 import argparse
 import contextlib
 import json
+import os
+import signal
 import statistics
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -175,12 +178,28 @@ def restart(site: Site) -> None:
     site.watch_status(site.seconds - 15)
 
 
+def throttle(pid: int, stop: threading.Event) -> None:
+    """Lets a process use one core for a quarter of the time. The generators could not otherwise outpace it."""
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread.name), {min(os.sched_getaffinity(0))})
+    while not stop.wait(0.01):
+        os.kill(pid, signal.SIGSTOP)
+        time.sleep(0.03)
+        os.kill(pid, signal.SIGCONT)
+
+
 def overload(site: Site) -> None:
-    """jobs and 200,000 agents on one node; raise --scale if the node keeps up"""
+    """jobs and 50,000 agents on one node with a quarter of a core; raise --scale if the node keeps up"""
     site.start_jobs(500, 500)
-    for _ in range(4):
-        site.start_agents(50_000)
+    [node] = [member.daemon for member in site.cluster.members if member.daemon]
+    stop = threading.Event()
+    site.stack.enter_context(ThreadPoolExecutor(1)).submit(throttle, node.process.pid, stop)
+    site.stack.callback(stop.set)
+
+    site.start_agents(50_000)
     expect(site.watch_status(WARM_UP_SECONDS + site.seconds), "status reports overload")
+    stop.set()
 
 
 def handover(site: Site) -> None:

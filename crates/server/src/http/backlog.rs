@@ -2,17 +2,24 @@
 //!
 //! A TLS handshake costs more than most requests, and comes before the client is known. If a burst of them were started
 //! at once, it would delay running requests and, on a shared thread, Raft's heartbeats. They wait in the kernel instead.
+//!
+//! If that lasts, the kernel's queue would overflow, and every client would time out alike. The excess is then closed at
+//! once, which tells agents to stay away, and lets all other clients try again quickly.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::Instant;
 
 /// Maximum number of connections that wait in the kernel. A node serves this many well before clients stop waiting.
 const MAX_BACKLOG: u32 = 1_024;
+/// Maximum number of connections that wait while the backlog is persistent.
+const MAX_QUEUED: usize = 256;
 /// Maximum number of connections that are accepted before other tasks get their turn.
 const MAX_BURST: u64 = 8;
 /// A backlog that has not been empty for this long is more than a burst.
@@ -23,6 +30,8 @@ pub(super) struct Backlog {
     /// The time since which connections have been waiting without a gap.
     waiting_since: Option<Instant>,
     burst: u64,
+    /// The connections that were taken from the kernel in order to close those behind them.
+    queued: VecDeque<(TcpStream, SocketAddr)>,
 }
 
 impl Backlog {
@@ -30,18 +39,25 @@ impl Backlog {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        Ok(Backlog { listener: socket.listen(MAX_BACKLOG)?, waiting_since: None, burst: 0 })
+        Ok(Backlog { listener: socket.listen(MAX_BACKLOG)?, waiting_since: None, burst: 0, queued: VecDeque::new() })
     }
 
     pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Returns the next connection. This method is cancel safe.
-    pub(super) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+    /// Returns the next connection, and keeps at most `room` others open. This method is cancel safe.
+    pub(super) async fn accept(&mut self, room: usize) -> io::Result<(TcpStream, SocketAddr)> {
         if self.burst >= MAX_BURST {
             tokio::task::yield_now().await;
             self.burst = 0;
+            if self.is_persistent() {
+                self.close_excess(room.min(MAX_QUEUED));
+            }
+        }
+        if let Some(connection) = self.queued.pop_front() {
+            self.burst += 1;
+            return Ok(connection);
         }
 
         let accepted = poll_fn(|cx| {
@@ -58,8 +74,43 @@ impl Backlog {
         accepted
     }
 
+    fn close_excess(&mut self, max_queued: usize) {
+        for _ in 0..MAX_BACKLOG {
+            let Some(Ok(connection)) = tokio::task::unconstrained(self.listener.accept()).now_or_never() else {
+                return;
+            };
+            if self.queued.len() < max_queued {
+                self.queued.push_back(connection);
+            }
+        }
+    }
+
     /// Returns true if connections are arriving faster than they are served.
     pub(super) fn is_persistent(&self) -> bool {
         self.waiting_since.is_some_and(|since| since.elapsed() >= MAX_BACKLOG_AGE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_persistent_backlog_keeps_its_oldest_connections_and_closes_the_rest() {
+        let mut backlog = Backlog::bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let mut clients = Vec::new();
+        for _ in 0..MAX_BURST + 3 {
+            clients.push(TcpStream::connect(backlog.local_addr().unwrap()).await.unwrap());
+        }
+        let mut last = clients.pop().unwrap();
+
+        for client in &clients {
+            assert_eq!(backlog.accept(2).await.unwrap().1, client.local_addr().unwrap());
+            backlog.waiting_since = Some(Instant::now() - MAX_BACKLOG_AGE);
+        }
+        assert!(backlog.accept(2).now_or_never().is_none());
+        assert_eq!(last.read(&mut [0]).await.unwrap(), 0);
     }
 }

@@ -139,9 +139,10 @@ async fn accept(mut accepting: Accepting, mut listener: Backlog) {
     };
     let mut connections = JoinSet::new();
     loop {
+        let room = accepting.state.limits.connections.saturating_sub(limiter.count());
         let accepted = tokio::select! {
             () = stop_requested(&mut stopping) => break,
-            accepted = listener.accept() => accepted,
+            accepted = listener.accept(room) => accepted,
         };
         // Finished tasks would otherwise accumulate in the set.
         while connections.try_join_next().is_some() {}
