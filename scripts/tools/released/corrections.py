@@ -48,6 +48,8 @@ def corrected(one: Question) -> Question:
         return {**one, "answer": json.loads(json.dumps(one["answer"]).replace(old, new))}
     if one["path"] == "/api/v1/source-licenses" and one["status"] == 200:
         return {**one, "answer": unshared(one["answer"])}
+    if one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")) and "seat_types" in one["answer"]:
+        return {**one, "answer": with_bound_types(one["answer"])}
     if not re.search("/(messages|forecast)", one["path"]):
         return one
     response = one["answer"]
@@ -74,6 +76,16 @@ def correct_defaults(commands: dict[str, Any]) -> None:
     """Removes the fixed connection limits of versions up to 0.4. They now follow the limit on open files."""
     for flag in ("--connections", "--connections-per-address"):
         commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
+
+
+def with_bound_types(view: Any) -> Any:
+    """Adds the demand for bound types to a renewal view, and the note on what they omit to a statement."""
+    if "licenses" in view:
+        types = [*view["seat_types"], *({"type": name, "never_used": None} for name in ("cad", "sim"))]
+        return {**view, "seat_types": sorted(types, key=lambda one: str(one["type"]))}
+    if any(one["type"] == "sim" for one in view["seat_types"]):
+        return {**view, "notes": [view["notes"][0], VARIES, *view["notes"][1:]]}
+    return view
 
 
 def unshared(page: Any) -> Any:
