@@ -16,7 +16,7 @@ from testkit.web import Response
 
 from released import exits, pair, questions, rules_8, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import CORRECTED_RELEASES, correct_defaults, correct_metrics, corrected
+from released.corrections import CORRECTED_RELEASES, add_bound_types, correct_defaults, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
 
@@ -54,6 +54,9 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
     correct_defaults(promised["commands"])
+    if fixtures.name == "1158ab4":
+        for one in asked:
+            add_bound_types(one)
     if fixtures.name in CORRECTED_RELEASES:
         asked = [corrected(one) for one in asked]
         correct_metrics(promised["metrics"])

@@ -48,8 +48,6 @@ def corrected(one: Question) -> Question:
         return {**one, "answer": json.loads(json.dumps(one["answer"]).replace(old, new))}
     if one["path"] == "/api/v1/source-licenses" and one["status"] == 200:
         return {**one, "answer": unshared(one["answer"])}
-    if one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")) and "seat_types" in one["answer"]:
-        return {**one, "answer": with_bound_types(one["answer"])}
     if not re.search("/(messages|forecast)", one["path"]):
         return one
     response = one["answer"]
@@ -78,14 +76,16 @@ def correct_defaults(commands: dict[str, Any]) -> None:
         commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
-def with_bound_types(view: Any) -> Any:
-    """Adds the demand for bound types to a renewal view, and the note on what they omit to a statement."""
+def add_bound_types(one: Question) -> None:
+    """Adds the demand for bound types to a renewal view of 0.4, and the note on what they omit to a statement."""
+    view = one["answer"]
+    if not one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")) or "seat_types" not in view:
+        return
     if "licenses" in view:
-        types = [*view["seat_types"], *({"type": name, "never_used": None} for name in ("cad", "sim"))]
-        return {**view, "seat_types": sorted(types, key=lambda one: str(one["type"]))}
-    if any(one["type"] == "sim" for one in view["seat_types"]):
-        return {**view, "notes": [view["notes"][0], VARIES, *view["notes"][1:]]}
-    return view
+        view["seat_types"] += [{"type": name, "never_used": None} for name in ("cad", "sim")]
+        view["seat_types"].sort(key=lambda demand: demand["type"])
+    elif any(seats["type"] == "sim" for seats in view["seat_types"]):
+        view["notes"].insert(1, VARIES)
 
 
 def unshared(page: Any) -> Any:

@@ -57,6 +57,7 @@ async fn a_lost_race_stops_grants_until_a_later_reading() {
     assert_eq!(states(&estate).await, ["b held", "c waiting"]);
     finish(&estate, &second, None).await;
     assert_eq!(estate.get("seats/sim").await["binding"]["withheld"], 1);
+    take(&estate, 409, "impatient", 1).await;
     assert_checkpoint_round_trips(&estate);
 
     estate.at(15_000);

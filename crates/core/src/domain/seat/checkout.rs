@@ -2,14 +2,14 @@
 //! is never granted twice.
 
 use super::binding::BoundType;
-use super::bound_queue;
 use super::event::SeatEvent;
 use super::rules::{Principal, SeatRules};
 use super::state::{Reservation, Seats};
 use super::types::SeatType;
 use super::{
     Checkout, MAX_QUEUE_LENGTH, MAX_QUEUE_LENGTH_BEFORE_RULES_9, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER,
-    MAX_SEATS_PER_USER_BEFORE_RULES_9, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, lease, principals,
+    MAX_SEATS_PER_USER_BEFORE_RULES_9, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, evidence,
+    lease, principals,
 };
 use crate::domain::account::MAX_TOKENS;
 use crate::domain::command::Intent;
@@ -85,7 +85,10 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     }
     let need = if is_bound { tokens_of(request) } else { need_of(seat_type, request) }?;
     let rank = rules.rank(&who);
-    let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank, state.now);
+    // A client that cannot wait for the next reading would fail for certain, so it may try the withheld seats.
+    let unwithheld = if request.queue { None } else { evidence::without_withheld(seats, name) };
+    let allocation =
+        allocate_behind_queue(unwithheld.as_ref().unwrap_or(seats), seat_type, &who, need, rank, state.now);
     let id = seats.last + 1;
     let can_wait = request.queue && need.least <= max_workers(seats, seat_type);
     let max_waiting = if state.rules.allows_job_arrays() { MAX_QUEUE_LENGTH } else { MAX_QUEUE_LENGTH_BEFORE_RULES_9 };
@@ -328,9 +331,7 @@ fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
         seat_type: seat_type.name.clone(),
         count: seat_type.count,
         held,
-        kept: tally.held_back
-            + spare
-            + seats.evidence.types.get(&seat_type.name).map_or(0, |evidence| evidence.withheld),
+        kept: tally.held_back + spare,
         waiting: tally.waiting,
     }
 }

@@ -250,6 +250,16 @@ pub(super) fn session_ended(seats: &mut Seats, session: &Session, now: Moment) {
     }
 }
 
+/// Returns a copy in which no seats of this type are withheld, or `None` if none are.
+pub(super) fn without_withheld(seats: &Seats, seat_type: &Name) -> Option<Seats> {
+    if seats.evidence.types.get(seat_type)?.withheld == 0 {
+        return None;
+    }
+    let mut copy = seats.clone();
+    copy.evidence.types.get_mut(seat_type)?.withheld = 0;
+    Some(copy)
+}
+
 /// Returns an event for each bound type that a survey has counted. Any other type keeps its last count.
 pub(in crate::domain) fn assess(
     state: &State,
