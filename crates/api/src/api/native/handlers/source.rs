@@ -30,7 +30,7 @@ use crate::api::{refusal_messages, truncate};
 
 /// The default number of days of history.
 const DEFAULT_DAYS: u32 = 30;
-/// Maximum size of a reading. 5,000 features with their renewals and holders take about a third of this.
+/// Maximum size of a reading. It must fit 5,000 features with their renewals and holders.
 const MAX_READING_BYTES: usize = 16 << 20;
 
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
