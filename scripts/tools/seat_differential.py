@@ -189,6 +189,8 @@ class Session:
         os.write(self.fd, text.encode())
 
     def interrupt(self) -> None:
+        # A program can print before its shell has begun to wait for it. Until then, bash dies of SIGINT at once.
+        wait_until("the shell waits", lambda: stat(self.shell.pid)[0] == "S", TIMEOUT_SECONDS)
         if self.on_terminal:
             self.type("\x03")
         else:

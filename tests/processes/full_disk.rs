@@ -151,7 +151,8 @@ fn commands_leave_the_reserve_free() {
     let restore = format!("cluster restore {root}/first --operator-dir operator {}", restored.setup_flags());
     cluster.anonymous(&restore).run().exits(2).prints(NO_ROOM);
     let export = File::create(disk.root.join("export")).unwrap();
-    cluster.command("journal tail --after 0 -o json").stdout(export).run().exits(1).prints(NO_ROOM);
+    // A page of these records has many megabytes, which an unoptimized node is slow to encode.
+    cluster.command("journal tail --after 0 -o json --timeout 3m").stdout(export).run().exits(1).prints(NO_ROOM);
 
     // Small outputs, and a temporary directory on another disk, still work.
     cluster.run(&format!("report make --out {root}/report")).succeeds();

@@ -265,7 +265,12 @@ impl Client {
     fn attempt_deadline(&self, request: &Request, deadline: Instant, is_last: bool) -> Instant {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
-        let share = if is_last { ATTEMPT_TIMEOUT } else { (left / 2).clamp(MIN_ATTEMPT_TIMEOUT, ATTEMPT_TIMEOUT) };
+
+        // A large page over a slow link would fail on every node, so a longer timeout also extends its attempts.
+        let max =
+            if request.has_query("limit") { ATTEMPT_TIMEOUT.max(self.inner.timeout / 3) } else { ATTEMPT_TIMEOUT };
+        let share = if is_last { max } else { (left / 2).clamp(MIN_ATTEMPT_TIMEOUT, max) };
+
         let rebuilds = request.has_query("at") || request.has_query("explain");
         let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
         deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(least) + request.long_poll)
