@@ -69,8 +69,10 @@ impl Summary {
     /// Returns true if the node lacks an entry that it had acknowledged before this summary was taken.
     pub(crate) fn has_lost(&self, acknowledged: &Acknowledged) -> bool {
         // A majority has already continued with this data, and a single returning peer must not stop that majority.
-        // The loss then shows as diverged histories.
-        if self.has_served {
+        // The loss then shows as diverged histories. There is no such majority if the node still follows the leader
+        // that it acknowledged the entry to, as after a machine is reverted along with its memory.
+        let has_same_leader = self.vote.is_some_and(|vote| vote.leader_id == acknowledged.leader);
+        if self.has_served && !has_same_leader {
             return false;
         }
 

@@ -1,5 +1,7 @@
 //! Specific cases of disks that were rolled back. `rollbacks` tries random ones.
 
+use std::sync::atomic::Ordering;
+
 use super::plan::Fault::{Crash, Cut};
 use super::testbed::Testbed;
 use crate::FlushPolicy;
@@ -121,4 +123,23 @@ async fn a_rolled_back_node_never_votes_again_and_its_own_disk_is_accepted() {
         assert!(rejected().is_empty());
         testbed.stop().await;
     }
+}
+
+#[tokio::test]
+async fn a_node_that_is_reverted_with_its_memory_stops_when_its_leader_reaches_it() {
+    let testbed = copied().await;
+    testbed.node(1).insist(usage("s1", 2, 1_000)).await.expect("a response");
+    wait_until_acknowledged(&testbed.node(1), &testbed.node(2)).await;
+    testbed.set_faults(&[Crash(vec![1])]).await;
+    roll_back(&testbed, 2);
+
+    // Unlike a restarted process, a reverted one remembers that it has served.
+    testbed.set_faults(&[Cut(vec![0, 2], vec![1])]).await;
+    wait_until("node 2 starts", || testbed.node(2).cluster.phase().borrow().runs()).await;
+    testbed.node(2).cluster.shared().expect("a running node").has_served.store(true, Ordering::Relaxed);
+
+    testbed.set_faults(&[]).await;
+    assert!(testbed.node(2).wait_for_failure().await.contains("rolled back"));
+    assert_eq!(testbed.node(3).used("s1").await, 1_001);
+    testbed.stop().await;
 }
