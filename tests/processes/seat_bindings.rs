@@ -80,6 +80,17 @@ fn each_type_has_its_own_amount_also_when_nested() {
 }
 
 #[test]
+fn a_type_whose_name_looks_like_an_amount_can_be_used() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind tier=1 --source eda --feature simulator").succeeds();
+    read(&cluster, 0);
+
+    let run = |line: &str| cluster.with_token("token", quartermaster(line)).run();
+    run("seat run tier=1 -- echo started").succeeds().prints("started");
+    run("seat run tier=2 -- echo started").exits(125).prints("seat type tier ");
+}
+
+#[test]
 fn config_apply_creates_changes_and_prunes_bindings() {
     let cluster = Cluster::start(1);
     let file = cluster.path("cluster.toml").display().to_string();

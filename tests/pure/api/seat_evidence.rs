@@ -85,6 +85,20 @@ async fn a_refused_job_keeps_its_place_and_a_successful_one_passes_its_seat_on()
 }
 
 #[tokio::test]
+async fn a_client_cannot_stay_first_by_claiming_refusals() {
+    let estate = bound(1, 0).await;
+    let greedy = take(&estate, 201, "a", 1).await;
+    take(&estate, 202, "b", 1).await;
+    for requeue in 1..=21 {
+        finish(&estate, &greedy, Some("refused")).await;
+        assert_eq!(take(&estate, 202, "a", 1).await["position"], if requeue <= 20 { 1 } else { 2 });
+        read(&estate, 1, 0, &[]).await;
+    }
+    assert_eq!(states(&estate).await, ["b held", "a waiting"]);
+    assert_checkpoint_round_trips(&estate);
+}
+
+#[tokio::test]
 async fn an_older_reading_does_not_replace_a_newer_one() {
     let estate = bound(10, 0).await;
     estate.at(20_000);

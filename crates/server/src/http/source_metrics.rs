@@ -38,8 +38,8 @@ fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
 
 fn licenses(text: &mut Exposition, state: &State, sharing: &Sharing<'_>) {
     let [mut ends, mut repeats, mut used, mut limits] = [(); 4].map(|()| Vec::new());
-    for Expiry { source: name, license, label, is_repeat } in all_expiries(state) {
-        let labels = vec![name.to_string(), license.id.to_string(), one_line(&label)];
+    for Expiry { source: name, license, is_repeat, .. } in all_expiries(state) {
+        let labels = vec![name.to_string(), license.id.to_string(), one_line(&license.label)];
         repeats.extend(is_repeat.then(|| (labels[..2].to_vec(), 1.0)));
         ends.push((labels, value(license.expires.seconds())));
     }

@@ -113,7 +113,7 @@ events! {
     SlaveForgotten { slave: String }
     /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
-    /// An agent read a source, or failed to read it.
+    /// An agent read a source, or failed to read it. For a status program, only the values that changed are listed.
     SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
     /// A source's verdict changed.
     SourceAssessed { source: String, verdict: SourceVerdict }
@@ -223,8 +223,6 @@ events! {
     SeatJobFinished { seat: u64, succeeded: bool }
     /// These licenses and meters of a source were added, changed or removed.
     SourceAmended { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter>, removed_licenses: Vec<String>, removed_meters: Vec<String> }
-    /// A status program was run. Only the values that changed are listed; null means that one is now unknown.
-    SourceSurveyed { source: String, values: BTreeMap<String, Option<u64>>, changed_holders: usize }
     /// A seat type's binding was removed.
     SeatTypeUnbound { r#type: String }
     /// The feature of a bound seat type was read.

@@ -32,18 +32,14 @@ pub struct SeatBinding {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reservations: Vec<String>,
     /// The part of `outside` that the server has reserved for others; absent if it is 0.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub reserved: u64,
     /// The part of `outside` that others have requested in the server's own queue; absent if it is 0.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub queued: u64,
     /// Number of seats that wait for the next reading, because the server may have refused a job; absent if it is 0.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub withheld: u64,
-}
-
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 /// The hosts that hold the features of a source. The cluster compares them with the sessions of bound seat types.

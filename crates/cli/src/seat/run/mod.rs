@@ -138,11 +138,12 @@ impl Outcome {
 struct RunError {
     code: u8,
     failure: Failure,
+    is_unknown_type: bool,
 }
 
 impl From<Failure> for RunError {
     fn from(failure: Failure) -> RunError {
-        RunError { code: FAILED, failure }
+        RunError { code: FAILED, failure, is_unknown_type: false }
     }
 }
 
@@ -201,6 +202,28 @@ impl Run {
         Ok(types.into_iter().map(for_type).collect())
     }
 
+    /// Takes the seats. A type's name may contain `=`, so if a type is unknown, the arguments are tried as whole names.
+    async fn take_seats(
+        &self,
+        refused: &[u64],
+        client: &Client,
+        requests: &mut [SeatRequest],
+        cancel: &CancellationToken,
+    ) -> Result<Vec<Seat>, RunError> {
+        let has_amounts = self.name.iter().any(|text| type_and_amount(text).1.is_some());
+        let unknown = match seats::take_all_after(refused, client, requests, cancel).await {
+            Err(error) if error.is_unknown_type && has_amounts => error,
+            result => return result,
+        };
+
+        for (request, name) in requests.iter_mut().zip(&self.name) {
+            request.product = Some(name.clone());
+            request.workers = self.options.request(None).workers;
+        }
+        let taken = seats::take_all_after(refused, client, requests, cancel).await;
+        taken.map_err(|error| if error.is_unknown_type { unknown } else { error })
+    }
+
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
         let client = context.client.connect()?.with_random_start();
         let mut requests = self.requests(wrapper)?;
@@ -224,7 +247,7 @@ impl Run {
             let taken = tokio::select! {
                 biased;
                 never = watch_signals => never,
-                taken = seats::take_all_after(&refused, &client, &requests, &cancel) => taken,
+                taken = self.take_seats(&refused, &client, &mut requests, &cancel) => taken,
             };
             if let Some(signal) = cancelled_by {
                 seats::release_all(taken.unwrap_or_default()).await;
@@ -240,7 +263,7 @@ impl Run {
                     seats::release_all(seats).await;
                     let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
                     let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
-                    return Err(RunError { code, failure });
+                    return Err(RunError { code, ..failure.into() });
                 }
             };
             let max = self.max_requeues;

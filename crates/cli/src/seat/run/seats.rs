@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use futures_util::future::{join_all, select_all};
 use quartermaster_client::{Client, JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
 use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
+use quartermaster_types::api::Refusal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -60,15 +61,19 @@ async fn take_all(
         release_all(std::mem::take(&mut held).into_values().collect()).await;
         match lost {
             Some(loss) if loss.reason == LossReason::Released => {
-                return Err(RunError { code: NO_SEAT, failure: Failure::refused(loss.to_string()) });
+                return Err(RunError { code: NO_SEAT, ..Failure::refused(loss.to_string()).into() });
             }
             // Taking the lost seat again while holding later ones would break the order, so start over.
             Some(loss) => say(&format!("warning: {loss}; starting over")),
             None => {
                 let code = if error.is_temporary() { NO_SEAT } else { FAILED };
+                let is_unknown_type = matches!(
+                    &error,
+                    SeatError::Client(error) if matches!(error.refusal(), Some(Refusal::NoSuchSeatType { .. }))
+                );
                 let mut failure = failure(error);
                 failure.message.insert_str(0, &prefix);
-                return Err(RunError { code, failure });
+                return Err(RunError { code, failure, is_unknown_type });
             }
         }
     }

@@ -4,7 +4,7 @@
 use super::binding::BoundType;
 use super::event::SeatEvent;
 use super::rules::{Principal, SeatRules};
-use super::state::{Reservation, Seats};
+use super::state::Seats;
 use super::types::SeatType;
 use super::{
     Checkout, MAX_QUEUE_LENGTH, MAX_QUEUE_LENGTH_BEFORE_RULES_9, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER,
@@ -299,7 +299,7 @@ fn allocate_tokens(
     let kept = reservation_of(seats, seat_type, who);
     let unused = seats.free_tokens(&seat_type.name, now);
     let own = if seats.evidence.types.contains_key(&seat_type.name) {
-        bound_queue::own(seats, &seat_type.name, who, Reservation::left)
+        bound_queue::reserved_for(seats, &seat_type.name, who)
     } else {
         u64::from(kept.is_some())
     };

@@ -4,7 +4,7 @@
 //! the server may have refused the job, so the last reading is in doubt: the session's seats, and all others that only
 //! this reading calls free, are *withheld* until a reading that began later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,8 @@ use crate::domain::time::Moment;
 const MEMORY_MS: u64 = 24 * 3_600_000;
 /// Maximum number of remembered places. A job normally takes its place again at once.
 const MAX_PLACES: usize = 100_000;
+/// How often a job gets its place back. Only its client says that it was refused, so it must not stay first forever.
+const MAX_REQUEUES_IN_PLACE: u8 = 20;
 
 /// How a job has ended, if its client knows. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +99,8 @@ pub struct Evidence {
     pub types: Map<Name, TypeEvidence>,
     pub sessions: Map<u64, SessionEvidence>,
     places: Map<Place, Moment>,
+    /// How often the place of each session id has been kept.
+    requeues: Map<u64, u8>,
 }
 
 /// A part of [`Evidence`] in a checkpoint. New variants go at the end.
@@ -105,13 +109,16 @@ pub enum Entry {
     Type(Name, TypeEvidence),
     Session(u64, SessionEvidence),
     Place(Place, Moment),
+    Requeues(u64, u8),
 }
 
 impl Evidence {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
         let types = self.types.iter().map(|(name, its)| Entry::Type(name.clone(), its.clone()));
         let sessions = self.sessions.iter().map(|(id, its)| Entry::Session(*id, its.clone()));
-        types.chain(sessions).chain(self.places.iter().map(|(place, at)| Entry::Place(place.clone(), *at)))
+        let places = self.places.iter().map(|(place, at)| Entry::Place(place.clone(), *at));
+        let requeues = self.requeues.iter().map(|(id, count)| Entry::Requeues(*id, *count));
+        types.chain(sessions).chain(places).chain(requeues)
     }
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
@@ -119,6 +126,7 @@ impl Evidence {
             Entry::Type(name, its) => self.types.extend([(name, its)]),
             Entry::Session(id, its) => self.sessions.extend([(id, its)]),
             Entry::Place(place, at) => self.places.extend([(place, at)]),
+            Entry::Requeues(id, count) => self.requeues.extend([(id, count)]),
         }
     }
 
@@ -150,9 +158,16 @@ impl Evidence {
     pub(super) fn finished(&mut self, session: &Session, ending: Ending, now: Moment) {
         let Some(evidence) = self.sessions.get_mut(&session.id) else { return };
         evidence.is_confirmed = ending == Ending::Succeeded;
-        if ending == Ending::Refused && self.places.len() < MAX_PLACES {
-            self.places
-                .insert((session.seat_type.clone(), session.user.clone(), session.client.clone(), session.id), now);
+        // Every place has a counter, so this limits both.
+        if ending != Ending::Refused || self.requeues.len() >= MAX_PLACES {
+            return;
+        }
+
+        let requeues = self.requeues.entry(session.id).or_default();
+        if *requeues < MAX_REQUEUES_IN_PLACE {
+            *requeues += 1;
+            let place = (session.seat_type.clone(), session.user.clone(), session.client.clone(), session.id);
+            self.places.insert(place, now);
         }
     }
 
@@ -203,6 +218,13 @@ pub(super) fn forget_old_places(state: &mut State) {
     for (place, at) in state.seats.evidence.places.clone() {
         if at.0.abs_diff(state.now.0) >= MEMORY_MS {
             Arc::make_mut(&mut state.seats).evidence.places.remove(&place);
+        }
+    }
+
+    let kept: BTreeSet<u64> = state.seats.evidence.places.keys().map(|(.., id)| *id).collect();
+    for id in state.seats.evidence.requeues.clone().keys() {
+        if !kept.contains(id) && !state.seats.sessions.contains_key(id) && !state.seats.queue_entries.contains_key(id) {
+            Arc::make_mut(&mut state.seats).evidence.requeues.remove(id);
         }
     }
 }

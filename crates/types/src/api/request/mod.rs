@@ -22,6 +22,6 @@ pub use oidc::*;
 pub use pool::*;
 pub use seat::*;
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -133,10 +133,18 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
     let seats = &state.seats;
     seats.evidence.types.keys().filter_map(|name| {
         seats.bindings.types.get(name)?.current(state.now)?;
-        let requests = bound_queue::first_of_each_size(seats, name);
-        let (asked, most) = requests.map(|entry| (entry.need.least, bound_queue::capacity(seats, name, &entry.principals))).find(|(asked, most)| asked > most)?;
-        let text = format!("a job waits for {asked} of seat type {name}, but only {most} are neither spare nor reserved for others; smaller jobs pass it");
+        let capacity = bound_queue::capacity(seats, name);
+        let mut requests = bound_queue::first_of_each_size(seats, name);
+        let entry = requests.find(|entry| entry.need.least > capacity(&entry.principals))?;
+
+        let text = format!(
+            "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; smaller \
+             jobs pass it",
+            entry.need.least,
+            capacity(&entry.principals),
+        );
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
-        Some(item(Severity::Warn, Topic::Seats, "seat_request_too_large", text).next(step, &with_name("source holders", name, "")).about(name))
+        let warning = item(Severity::Warn, Topic::Seats, "seat_request_too_large", text);
+        Some(warning.next(step, &with_name("source holders", name, "")).about(name))
     })
 }

@@ -298,10 +298,11 @@ pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
             removed_licenses: amendment.removed_licenses.into_iter().map(String::from).collect(),
             removed_meters: amendment.removed_meters.into_iter().map(String::from).collect(),
         },
-        SourceEvent::Surveyed { changes, .. } => schema::Event::SourceSurveyed {
+        SourceEvent::Surveyed { changes, .. } => schema::Event::SourceRead {
             source,
-            changed_holders: changes.holders.len(),
-            values: changes.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
+            day: changes.reading.day.map(Into::into),
+            problem: None,
+            values: changes.values.into_iter().filter_map(|(meter, value)| Some((meter.into(), value?))).collect(),
         },
         SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
     }
