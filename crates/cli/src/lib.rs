@@ -64,6 +64,7 @@ mod tips;
 mod token;
 mod toml_file;
 mod usage;
+mod usage_adjust;
 mod usage_headroom;
 mod usage_history;
 mod user;

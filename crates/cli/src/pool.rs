@@ -137,7 +137,7 @@ const TABLE_COLUMNS: [Field; 10] = [
     COLUMNS[8],
 ];
 
-pub(super) const FIELDS: [Field; 18] = [
+pub(super) const FIELDS: [Field; 19] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
@@ -156,6 +156,7 @@ pub(super) const FIELDS: [Field; 18] = [
     ("Near at", "/gate/near_at", Kind::Plain),
     ("Close at", "/gate/close_at", Kind::Plain),
     ("Opened until", "/gate/open_until", Kind::Time),
+    ("Used after adjustments", pointer!(Pool.adjusted_bytes), Kind::Bytes),
 ];
 
 impl PoolCommand {

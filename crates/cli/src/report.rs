@@ -18,6 +18,7 @@ use super::download::Part;
 use super::position::{self, refused};
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, blocking, files};
+use crate::period::PeriodOptions;
 
 /// Timeout for a node to read all audit records or to prepare a backup.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
@@ -46,13 +47,10 @@ pub(super) enum ReportCommand {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("from", |arg| arg.help("First license day, such as 2026-01-01 [default: 364 days before --to]")))]
 pub(super) struct Make {
-    /// First license day, such as 2026-01-01 [default: 364 days before --to]
-    #[arg(long, value_name = "DATE")]
-    from: Option<String>,
-    /// Last license day [default: today]
-    #[arg(long, value_name = "DATE")]
-    to: Option<String>,
+    #[command(flatten)]
+    period: PeriodOptions,
     /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -98,13 +96,14 @@ impl ReportCommand {
 
 impl Make {
     async fn run(self, context: &Context) -> Result<(), Failure> {
-        let Make { from, to, out, person, anonymous, short_excerpt } = self;
+        let Make { period, out, person, anonymous, short_excerpt } = self;
         let mut part = Part::create(&out, 0o644)?;
-        let request = Request::get(["reports", "true-up"]).maybe("from", from).maybe("to", to);
+        let request = Request::get(["reports", "true-up"]);
         let request = person.iter().fold(request, |request, person| request.query("person", person));
         let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(TIMEOUT);
         let request = request.query("short_excerpt", short_excerpt);
         let client = context.client.connect()?;
+        let request = period.add_to(request, &client).await?;
         let spinner = print::spinner("reading the journal");
         let download = client.download(request).await;
         spinner.finish_and_clear();

@@ -16,6 +16,7 @@ use super::print::{self, Field, Kind, format_cell, grid, plain};
 use super::search::Search;
 use super::source_feature::{Selection, checked_holders};
 use super::{Context, Exit, Failure, Response, times};
+use crate::period::PeriodOptions;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,18 +50,15 @@ pub(super) enum SourceCommand {
         name: String,
     },
     /// Show the daily values of a source's meters: the highest value that was read on each day
+    #[command(mut_arg("from", |arg| arg.help("First day, such as 2026-11-01 [default: 29 days ago]")))]
     History {
         /// Source name
         name: String,
         /// Only show this meter
         #[arg(long)]
         meter: Option<String>,
-        /// First day, such as 2026-11-01 [default: 29 days ago]
-        #[arg(long, value_name = "DATE")]
-        from: Option<String>,
-        /// Last day [default: today]
-        #[arg(long, value_name = "DATE")]
-        to: Option<String>,
+        #[command(flatten)]
+        period: PeriodOptions,
     },
     /// Read sources as the agent would and print the result, without contacting a cluster
     Check {
@@ -116,13 +114,14 @@ const LICENSES: [Field; 10] = [
     ("ESTIMATED", pointer!(WatchedLicense.estimated), Kind::Plain),
 ];
 
-const DAYS: [Field; 6] = [
+const DAYS: [Field; 7] = [
     ("DAY", pointer!(SourceDay.day), Kind::Plain),
     ("METER", pointer!(SourceDay.meter), Kind::Plain),
     ("UNIT", pointer!(SourceDay.unit), Kind::Plain),
     ("USED", pointer!(SourceDay.used), Kind::Plain),
     ("LIMIT", pointer!(SourceDay.limit), Kind::Plain),
     ("ESTIMATED", pointer!(SourceDay.estimated), Kind::Plain),
+    ("STATE", pointer!(SourceDay.state), Kind::Plain),
 ];
 
 impl SourceCommand {
@@ -153,9 +152,10 @@ impl SourceCommand {
                     print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters, one.verdict.as_ref())
                 })
             }
-            SourceCommand::History { name, meter, from, to } => {
-                let request = Request::get(["sources", &name, "days"]).maybe("meter", meter).maybe("from", from);
-                let days = Response::<Page<SourceDay>>::to(request.maybe("to", to), &client()?).await?;
+            SourceCommand::History { name, meter, period } => {
+                let request = Request::get(["sources", &name, "days"]).maybe("meter", meter);
+                let client = client()?;
+                let days = Response::<Page<SourceDay>>::to(period.add_to(request, &client).await?, &client).await?;
                 if !context.out.is_table() {
                     return context.out.list(&days.json, &DAYS);
                 }

@@ -7,6 +7,7 @@ use quartermaster_types::quantity::human;
 
 use super::period::{self, PeriodOptions};
 use super::print::{Kind, format_cell, grid, plain};
+use super::usage_adjust::with_reported;
 use super::{Context, Failure};
 
 const EXAMPLES: &str = "\
@@ -14,6 +15,8 @@ Examples:
   quartermaster statement
   quartermaster statement --period last-quarter --cost 36000
   quartermaster statement --type review --cost 1200.50
+  quartermaster statement --type review --by workers --group aero --group hull --cost 1600
+  quartermaster statement --by index --cost 12000
   quartermaster statement --from 2026-11-01 --to 2026-11-15 -o csv
 
 The default period is last-month.";
@@ -32,14 +35,27 @@ pub(super) struct StatementCommand {
     /// Only show this seat type
     #[arg(long = "type", value_name = "TYPE", conflicts_with = "stack")]
     seat_type: Option<String>,
+    /// Split volume by index instead of by pool, or with --type by worker time instead of seat time
+    #[arg(long, value_parser = ["index", "workers"])]
+    by: Option<String>,
+    /// User group that pays for its members' seats; can be repeated [default: all groups]
+    #[arg(long, value_name = "GROUP")]
+    group: Vec<String>,
 }
 
 impl StatementCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let scope = self.stack.map(StatementScope::Stack).or(self.seat_type.map(StatementScope::SeatType));
-        let period = self.period.or(PeriodPreset::LastMonth);
+        let period = self.period.or(PeriodPreset::LastMonth)?;
         let request = Request::statement(period, &scope.unwrap_or(StatementScope::All), self.cost);
-        period::show(context, request, |statement: &Statement| &statement.notes, tables).await
+        let request = self
+            .group
+            .iter()
+            .fold(request.maybe("by", self.by.as_ref()), |request, group| request.query("group", group));
+
+        // An older node ignores these parameters, and would return another bill.
+        let is_supported = |it: &Statement| it.by == self.by && it.paying_groups.is_empty() == self.group.is_empty();
+        period::show(context, request, is_supported, |statement: &Statement| &statement.notes, tables).await
     }
 }
 
@@ -48,6 +64,10 @@ fn tables(statement: &Statement) -> Vec<String> {
     if !statement.pools.is_empty() {
         all.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
     }
+    if !statement.indexes.is_empty() {
+        all.push(format!("Volume: {}\n{}", human(statement.used_bytes), indexes(statement)));
+    }
+    all.push(adjustments(statement));
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {} seat-hours\n", plain(&seats.product), hours_text(seats.held_ms));
         all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
@@ -62,7 +82,8 @@ fn pools(statement: &Statement) -> String {
         let cells = vec![
             if pool.deleted { name + " (deleted)" } else { name },
             format_cell(&pool.stack, Kind::Plain),
-            human(pool.used_bytes),
+            format_cell(&pool.owner, Kind::Plain),
+            with_reported(pool.used_bytes, pool.reported_bytes),
             percent_text(pool.share_ppm),
             human(pool.peak_bytes),
             format_cell(pool.peak_day, Kind::Plain),
@@ -70,15 +91,39 @@ fn pools(statement: &Statement) -> String {
         ];
         (cells, pool.cost_cents)
     });
-    with_cost(&["POOL", "STACK", "USED", "SHARE", "PEAK", "PEAK DAY", "DAYS OVER"], rows.collect(), &[2, 3, 4, 6])
+    with_cost(
+        &["POOL", "STACK", "OWNER", "USED", "SHARE", "PEAK", "PEAK DAY", "DAYS OVER"],
+        rows.collect(),
+        &[3, 4, 5, 7],
+    )
+}
+
+fn indexes(statement: &Statement) -> String {
+    let rows = statement.indexes.iter().map(|index| {
+        let used = with_reported(index.used_bytes, index.reported_bytes);
+        (vec![plain(index.label()), used, percent_text(index.share_ppm)], index.cost_cents)
+    });
+    with_cost(&["INDEX", "USED", "SHARE"], rows.collect(), &[1, 2])
+}
+
+fn adjustments(statement: &Statement) -> String {
+    let rows = statement.adjustments.iter().map(|one| {
+        let pool = plain(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
+        vec![one.day.to_string(), pool, format_cell(&one.index, Kind::Plain), one.change(), plain(&one.reason)]
+    });
+    grid(&["DAY", "POOL", "INDEX", "ADJUSTMENT", "REASON"], rows.collect(), &[3])
 }
 
 fn holders(head: &str, unnamed: &str, holders: &[StatementHolder]) -> String {
     let rows = holders.iter().map(|holder| {
         let name = plain(holder.name.as_deref().unwrap_or(unnamed));
-        (vec![name, hours_text(holder.held_ms), percent_text(holder.share_ppm)], holder.cost_cents)
+        (
+            vec![name, hours_text(holder.worker_ms.unwrap_or(holder.held_ms)), percent_text(holder.share_ppm)],
+            holder.cost_cents,
+        )
     });
-    with_cost(&[head, "SEAT-HOURS", "SHARE"], rows.collect(), &[1, 2])
+    let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "WORKER-HOURS" } else { "SEAT-HOURS" };
+    with_cost(&[head, hours, "SHARE"], rows.collect(), &[1, 2])
 }
 
 /// Formats a table, with a last column for the cost if it was split among these rows.

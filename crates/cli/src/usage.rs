@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind, Output};
+use super::usage_adjust::Adjust;
 use super::usage_headroom::HeadroomArgs;
 use super::usage_history::{Changes, History};
 use super::{Context, Failure, Response, files, report_file};
@@ -46,6 +47,8 @@ pub(super) enum UsageCommand {
     Hours,
     /// Show the largest changes compared with the same day a week earlier
     Changes(Changes),
+    /// Correct wrongly reported usage in statements, the renewal view and gates
+    Adjust(Adjust),
 }
 
 #[derive(Debug, Args)]
@@ -113,6 +116,7 @@ impl UsageCommand {
                     .if_empty("no usage found")
                     .either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
             }
+            UsageCommand::Adjust(adjust) => adjust.run(context).await,
             UsageCommand::Changes(changes) => changes.run(context).await,
         }
     }

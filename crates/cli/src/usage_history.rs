@@ -3,26 +3,27 @@
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use quartermaster_api::fields::{name, pointer};
-use quartermaster_client::types::{Date, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow};
+use quartermaster_client::types::{Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind, format_cell};
+use super::usage_adjust::with_reported;
 use super::{Context, Failure, Response, csv};
+use crate::period::PeriodOptions;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("to", |arg| {
+    arg.visible_alias("day").help("Last day, or the day to show when used with --top [default: today]")
+}))]
 pub(super) struct History {
-    /// First day, such as 2026-11-01
-    #[arg(long, value_name = "DAY", conflicts_with = "top")]
-    from: Option<String>,
-    /// Last day, or the day to show when used with --top [default: today]
-    #[arg(long, visible_alias = "day", value_name = "DAY")]
-    to: Option<String>,
+    #[command(flatten)]
+    period: PeriodOptions,
     #[command(flatten)]
     grouping: Grouping,
     /// Show the N largest consumers of one day, with their share, average and peak [default: 10]
-    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "10")]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "10", conflicts_with_all = ["from", "period"])]
     top: Option<u64>,
 }
 
@@ -101,7 +102,8 @@ impl History {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
         if let Some(limit) = self.top {
-            let request = self.grouping.request(&client, "top").await?.maybe("day", self.to).query("limit", limit);
+            let request =
+                self.grouping.request(&client, "top").await?.maybe("day", self.period.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
             let over = top.quota_bytes.filter(|_| top.over == Some(true));
             let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::Bytes)));
@@ -110,11 +112,20 @@ impl History {
             let rows = top.rows(pointer!(UsageTop.rows));
             return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
         }
-        let request = self.grouping.request(&client, "days").await?.maybe("from", self.from.as_ref());
-        let history = Response::<UsageHistory>::to(request.maybe("to", self.to), &client).await?;
-        say_if_not_kept(history.from, history.kept_from.filter(|_| self.from.is_some()));
+
+        let request = self.period.add_to(self.grouping.request(&client, "days").await?, &client).await?;
+        let history = Response::<UsageHistory>::to(request, &client).await?;
+        if self.period.has_start() {
+            say_if_not_kept(history.from, history.kept_from);
+        }
+        if history.states.iter().any(|days| days.state == DayState::Unknown && Some(days.to) >= history.kept_from) {
+            print::say(&format!(
+                "note: usage is incomplete or missing for {}",
+                DayState::Unknown.days_in(&history.states)
+            ));
+        }
         out.either(&history.json, || {
-            if out.is_csv() { csv::csv(&day_rows(&history.days), &DAY) } else { history_table(&history) }
+            if out.is_csv() { csv::csv(&day_rows(&history), &DAY) } else { history_table(&history) }
         })
     }
 }
@@ -166,7 +177,7 @@ fn top_table(top: &UsageTop) -> String {
     print::grid(&heads, top.rows.iter().map(row).collect(), &[1, 2, 3, 4, 5])
 }
 
-const DAY: [Field; 7] = [
+const DAY: [Field; 10] = [
     ("DAY", pointer!(UsageDay.day), Kind::Plain),
     ("NAME", pointer!(UsageRow.name), Kind::Plain),
     ("USED", pointer!(UsageRow.used_bytes), Kind::Bytes),
@@ -174,15 +185,22 @@ const DAY: [Field; 7] = [
     ("OVER", pointer!(UsageRow.over), Kind::Plain),
     ("CLOSED", pointer!(UsageDay.closed), Kind::Plain),
     ("LABEL", pointer!(UsageRow.label), Kind::Plain),
+    ("STATE", pointer!(UsageDay.state), Kind::Plain),
+    ("REPORTED", pointer!(UsageRow.reported_bytes), Kind::Bytes),
+    ("UNKNOWN DAYS", "/unknown_days", Kind::Plain),
 ];
 
 /// Flattens the rows of all days. Totals are omitted, so that a spreadsheet does not count bytes twice.
-fn day_rows(days: &[UsageDay]) -> Vec<Value> {
-    let rows = days.iter().flat_map(|day| {
+fn day_rows(history: &UsageHistory) -> Vec<Value> {
+    // Neither an idle day nor an unknown one has a row, so every row says which are unknown.
+    let unknown = DayState::Unknown.days_in(&history.states);
+    let rows = history.days.iter().flat_map(|day| {
         day.rows.iter().map(|row| {
             let mut row = json!(row);
             row[name!(UsageDay.day)] = json!(day.day);
             row[name!(UsageDay.closed)] = json!(day.closed);
+            row[name!(UsageDay.state)] = json!(day.state);
+            row["unknown_days"] = json!(unknown);
             // Within a pool, only the day has a quota.
             if day.quota_bytes.is_some() {
                 row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
@@ -198,7 +216,7 @@ fn day_rows(days: &[UsageDay]) -> Vec<Value> {
 fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
-        let (total, closed) = (format_cell(day.bytes, Kind::Bytes), format_cell(day.closed, Kind::Plain));
+        let (total, closed) = (with_reported(day.bytes, day.reported_bytes), format_cell(day.closed, Kind::Plain));
         let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::Bytes)).unwrap_or_default();
         let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
         rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);
@@ -206,7 +224,7 @@ fn history_table(history: &UsageHistory) -> String {
             vec![
                 day.day.to_string(),
                 format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
-                format_cell(row.used_bytes, Kind::Bytes),
+                with_reported(row.used_bytes, row.reported_bytes),
                 format_cell(row.quota_bytes, Kind::Bytes),
                 format_cell(row.over, Kind::Plain),
                 String::new(),

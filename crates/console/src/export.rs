@@ -6,7 +6,7 @@ use quartermaster_api::api::response::Response;
 use quartermaster_api::csv;
 use quartermaster_api::fields::{name, names};
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
-use quartermaster_types::api::{JournalPage, License, Page, Term, UsageHistory, UsageRow};
+use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -123,6 +123,9 @@ const LISTS: [(&str, &[&str]); 17] = [
             name!(UsageRow.quota_bytes),
             name!(UsageRow.over),
             name!(UsageRow.label),
+            name!(UsageDay.state),
+            name!(UsageRow.reported_bytes),
+            "unknown_days",
         ],
     ),
 ];
@@ -135,6 +138,8 @@ struct Reader {
     next: Option<Url>,
     /// The journal's last record when the export began: it may grow faster than it is read.
     last_record: u64,
+    /// The days whose usage is unknown. They may have no rows, so every row lists them.
+    unknown_days: String,
 }
 
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
@@ -153,18 +158,20 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
         _ => return Err(Problem::no_page()),
     };
     let mut stem = format!("{list}-{}", visit.clock.days_ago(0));
+    let mut unknown_days = String::new();
     let first = if list == "usage" {
         let days = Url::api("usage/days").with("from", visit.param("from")).with("to", visit.param("to"));
-        let period: UsageHistory = visit.api.get(days.clone().with("by", "stack").with("limit", 1)).await?;
+        let days = days.with("by", visit.param("by")).with("pool", visit.param("pool"));
+        let period: UsageHistory = visit.api.get(days.clone().with("limit", 1)).await?;
+        unknown_days = DayState::Unknown.days_in(&period.states);
         let by: String = visit.param("by").chars().filter(char::is_ascii_lowercase).take(MAX_NAME_CHARS).collect();
         stem = format!("usage-by-{}-{}-to-{}", if by.is_empty() { "pool" } else { &by }, period.from, period.to);
-        let days = days.with("by", visit.param("by")).with("pool", visit.param("pool"));
         days.with("from", period.from).with("to", period.to)
     } else {
         FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name))).with("limit", CHUNK)
     };
     let last_record = visit.api.cx.replica.status().applied_seq;
-    let mut reader = Reader { api: visit.api.clone(), list, next: Some(first), last_record };
+    let mut reader = Reader { api: visit.api.clone(), list, next: Some(first), last_record, unknown_days };
     // Fetch the first chunk before the response starts, so that an error can still become an error page.
     text.extend(reader.chunk().await?.iter().map(|row| line(row, columns)));
     let (sender, mut receiver) = mpsc::channel(1);
@@ -236,9 +243,14 @@ impl Reader {
             quota_bytes: None,
             over: None,
             label: None,
+            reported_bytes: None,
         }));
         let mut rows: Vec<Value> = day.rows.iter().map(|row| json!(row)).collect();
-        rows.iter_mut().for_each(|row| row[name!(UsageDay.day)] = date.into());
+        for row in &mut rows {
+            row[name!(UsageDay.day)] = date.into();
+            row[name!(UsageDay.state)] = json!(day.state);
+            row["unknown_days"] = json!(self.unknown_days);
+        }
         Ok(rows)
     }
 }

@@ -29,7 +29,7 @@ const REASON: &str = "quartermaster-reason";
 ///
 /// # Errors
 /// Fails if the reason is too long or is not printable UTF-8.
-fn origin(head: &Head) -> Result<Origin, BadRequest> {
+pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let reason = head.headers.get(REASON).map(|value| std::str::from_utf8(value.as_bytes()).unwrap_or("\0"));
     let reason = reason.unwrap_or_default().trim();
     if reason.chars().count() > MAX_REASON_CHARS || reason.chars().any(char::is_control) {

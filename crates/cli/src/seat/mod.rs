@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, print};
+use crate::period::PeriodOptions;
 use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
@@ -142,12 +143,8 @@ pub(super) enum SeatCommand {
     History {
         /// Seat type
         name: String,
-        /// First day to show, such as 2026-11-01
-        #[arg(long, value_name = "DATE")]
-        from: Option<String>,
-        /// Last day to show
-        #[arg(long, value_name = "DATE")]
-        to: Option<String>,
+        #[command(flatten)]
+        period: PeriodOptions,
     },
 }
 
@@ -226,7 +223,7 @@ const QUEUE: [Field; 7] = [
     ("WORKERS", pointer!(Seat.workers), Kind::Plain),
 ];
 
-const DAYS: [Field; 11] = [
+const DAYS: [Field; 12] = [
     ("DAY", pointer!(SeatDay.day), Kind::Plain),
     ("SEATS", pointer!(SeatDay.count), Kind::Plain),
     ("PEAK", pointer!(SeatDay.peak_used), Kind::Plain),
@@ -238,6 +235,7 @@ const DAYS: [Field; 11] = [
     ("LEASES EXPIRED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
     ("WAITED", pointer!(SeatDay.waited_ms), Kind::Wait),
     ("PEAK BOUND SEATS", pointer!(SeatDay.peak_seats), Kind::Plain),
+    ("STATE", pointer!(SeatDay.state), Kind::Plain),
 ];
 
 impl SeatCommand {
@@ -305,8 +303,9 @@ impl SeatCommand {
                 let proof = as_holder(context, &client, request).await?.text() + "\n";
                 file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
             }
-            SeatCommand::History { name, from, to } => {
-                let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);
+            SeatCommand::History { name, period } => {
+                let request =
+                    period.add_to(Request::get(["seats", &name, "history"]), &context.client.connect()?).await?;
                 out.if_empty("no seat usage found in this period").list(&fetch(context, request).await?, &DAYS)
             }
         }

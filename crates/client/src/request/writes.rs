@@ -9,11 +9,11 @@ use bytes::Bytes;
 
 use crate::types::{
     BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group, GroupLinks,
-    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewChoice,
-    NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket, NewToken, NewUser,
-    NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer,
-    SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer, TrustRules, User,
-    UserChanges, UserGroup, UserGroupChanges,
+    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment,
+    NewChoice, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket,
+    NewToken, NewUser, NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup,
+    Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer,
+    TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
 };
 use crate::{Client, ClientError, Request};
 
@@ -186,6 +186,11 @@ writes! {
     /// Changes a pool.
     fn edit_pool(name: &str, changes: &PoolChanges) -> Pool {
         Request::patch(["pools", name]).json(changes)
+    }
+
+    /// Corrects the usage of a day. The client must have a reason.
+    fn adjust_usage(adjustment: &NewAdjustment) {
+        Request::put(["usage", "adjustments"]).json(adjustment)
     }
 
     /// Keeps a pool's gate open for a time, whatever its usage is.

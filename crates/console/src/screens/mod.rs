@@ -48,7 +48,7 @@ pub(super) fn open_to(visit: &Visit) -> impl Iterator<Item = (&'static str, &'st
     SCREENS.into_iter().filter(|(name, _)| match *name {
         "journal" => visit.may(Right::ReadJournal),
         "seats" => visit.may(Right::View) || visit.may(Right::TakeSeats),
-        "pools" => visit.may(Right::View) || !visit.identity.pools.is_empty(),
+        "pools" | "statement" => visit.may(Right::View) || !visit.identity.pools.is_empty(),
         "people" => true,
         _ => visit.may(Right::View),
     })

@@ -1,53 +1,70 @@
-//! The period that a page's charts cover. The reader selects it from presets, and it is stored in the `period` parameter.
+//! The period that a page covers, and the links and fields that select it.
 
-use chrono::Datelike as _;
-use quartermaster_types::api::Date;
+use quartermaster_types::api::{Date, PeriodPreset};
 
-use crate::view::Preset;
+use crate::url::Url;
+use crate::view::{Control, Input, Preset};
 use crate::visit::Visit;
 
-const PARAMETER: &str = "period";
-/// The parameter value and the label of each preset.
-const PRESETS: [(&str, &str); 5] =
-    [("7d", "7 days"), ("", "30 days"), ("90d", "90 days"), ("365d", "1 year"), ("last-month", "Last month")];
+const PRESETS: [(PeriodPreset, &str); 8] = [
+    (PeriodPreset::Recent, "Recent"),
+    (PeriodPreset::Last7Days, "7 days"),
+    (PeriodPreset::Last90Days, "90 days"),
+    (PeriodPreset::Last365Days, "1 year"),
+    (PeriodPreset::ThisMonth, "This month"),
+    (PeriodPreset::LastMonth, "Last month"),
+    (PeriodPreset::LastQuarter, "Last quarter"),
+    (PeriodPreset::LastYear, "Last year"),
+];
 
-/// A range of license days that includes both ends.
-#[derive(Clone, Copy)]
-pub(super) struct Period {
-    pub(super) from: Date,
-    pub(super) to: Date,
-}
-
-impl Period {
-    /// Returns the selected period, which defaults to the last 30 days.
-    pub(super) fn of(visit: &Visit) -> Period {
-        let clock = &visit.clock;
-        let last = |days: u16| Period { from: clock.days_ago(days - 1), to: clock.days_ago(0) };
-        match selected(visit) {
-            "7d" => last(7),
-            "90d" => last(90),
-            "365d" => last(365),
-            "last-month" => {
-                let today = clock.days_ago(0).0;
-                let to = today.with_day(1).and_then(|first| first.pred_opt()).unwrap_or(today);
-                Period { from: Date(to.with_day(1).unwrap_or(to)), to: Date(to) }
-            }
-            _ => last(30),
-        }
+/// Returns the name of the selected preset. Bookmarks may still use the short names.
+fn selected(visit: &Visit, default: PeriodPreset) -> &str {
+    match visit.param("period") {
+        "" => default.as_str(),
+        "7d" => PeriodPreset::Last7Days.as_str(),
+        "90d" => PeriodPreset::Last90Days.as_str(),
+        "365d" => PeriodPreset::Last365Days.as_str(),
+        name => name,
     }
 }
 
-fn selected(visit: &Visit) -> &'static str {
-    PRESETS.into_iter().map(|(value, _)| value).find(|value| *value == visit.param(PARAMETER)).unwrap_or_default()
+/// Returns the first and the last day of a page that has no date fields.
+pub(super) fn days(visit: &Visit) -> (Date, Date) {
+    let today = visit.clock.days_ago(0);
+    let preset = PeriodPreset::from(selected(visit, PeriodPreset::Recent));
+    preset.days(today).or(PeriodPreset::Recent.days(today)).unwrap_or((today, today))
 }
 
-/// Returns links to this page for each preset. They replace any dates in the `from` and `to` parameters.
-pub(super) fn presets(visit: &Visit) -> Vec<Preset> {
-    let Period { from, to } = Period::of(visit);
-    let is_default = |name, day: Date| visit.param(name).is_empty() || visit.param(name) == day.to_string();
-    let current = (is_default("from", from) && is_default("to", to)).then(|| selected(visit));
+/// Adds the page's period to an API request. Dates take precedence over a preset.
+pub(super) fn add_to(url: Url, visit: &Visit, default: PeriodPreset) -> Url {
+    match [visit.param("from"), visit.param("to")] {
+        ["", ""] => url.with("period", selected(visit, default)),
+        [from, to] => url.with("from", from).with("to", to),
+    }
+}
+
+/// Returns a link to this page for each preset, and marks the one whose days are shown.
+pub(super) fn presets(visit: &Visit, shown: Option<(Date, Date)>) -> Vec<Preset> {
+    let today = visit.clock.days_ago(0);
+    // On the 30th of a month, two presets have the same days.
+    let matching = PRESETS.into_iter().map(|(preset, _)| preset).filter(|preset| preset.days(today) == shown);
+    let current = matching.min_by_key(|preset| preset.as_str() != visit.param("period"));
+
     let here = visit.here().with("from", "").with("to", "");
-    let preset =
-        |(value, label)| Preset { label, url: here.clone().with(PARAMETER, value), is_current: current == Some(value) };
-    PRESETS.map(preset).into()
+    let link = |(preset, label)| Preset {
+        label,
+        url: here.clone().with("period", preset),
+        is_current: current == Some(preset),
+    };
+    PRESETS.map(link).into()
+}
+
+/// Returns the date fields. If no period is shown, they keep what was typed.
+pub(super) fn inputs(visit: &Visit, shown: Option<(Date, Date)>) -> [Input; 2] {
+    let input = |name, label, date: Option<Date>| {
+        let value = date.map_or_else(|| visit.param(name).to_owned(), |date| date.to_string());
+        Input::new(name, label, Control::Line("date")).value(&value)
+    };
+    let (from, to) = shown.unzip();
+    [input("from", "From", from), input("to", "To", to)]
 }

@@ -1,11 +1,12 @@
 //! The parts that the Statement and Renewals screens share: the choice of a period, and the notes on its coverage.
 
 use quartermaster_api::api::response::Response;
-use quartermaster_types::api::{Date, PeriodCoverage, PeriodPreset};
+use quartermaster_types::api::{Date, PeriodCoverage};
 
+use super::period;
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Control, Form, Input, Link, Notice, Section, Tone, words};
+use crate::view::{Block, Form, Input, Link, Notice, Section, Tone};
 use crate::visit::Visit;
 
 /// Maximum number of rows in a table. The CSV file has all of them.
@@ -13,30 +14,13 @@ pub(super) const MAX_ROWS: usize = 100;
 /// Maximum number of seat types that get sections of their own.
 pub(super) const MAX_SEAT_TYPES: usize = 20;
 
-/// Adds the page's period to an API request. Dates take precedence over a preset.
-pub(super) fn with_period(visit: &Visit, url: Url) -> Url {
-    let (from, to) = (visit.param("from"), visit.param("to"));
-    let preset = if from.is_empty() && to.is_empty() { visit.param("period") } else { "" };
-    url.with("period", preset).with("from", from).with("to", to)
-}
-
-/// Returns a button for each preset, and a form with the dates and other `inputs`.
-pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, inputs: Vec<Input>) -> Section {
-    let preset = |word: &&str| {
-        let url = visit.here().with("from", "").with("to", "").with("period", word);
-        Link::new(words(&word.replace('-', " ")), url)
-    };
-    let date = |name, label, shown: Option<Date>| {
-        let value = shown.map_or_else(|| visit.param(name).to_owned(), |date| date.to_string());
-        Input::new(name, label, Control::Line("date")).value(&value)
-    };
-    let (from, to) = shown.unzip();
-    let inputs = [date("from", "From", from), date("to", "To", to)].into_iter().chain(inputs).collect();
-    Section::new("").block(Block::Links(PeriodPreset::WORDS.iter().map(preset).collect())).block(Form::get(
-        visit.here().with("period", ""),
-        inputs,
-        "Show",
-    ))
+/// Returns the presets, and a form with the dates and other `inputs`. The form is collapsed to `summary`, so that the
+/// figures come first on a phone, unless it has to be corrected.
+pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, summary: &'static str, inputs: Vec<Input>) -> Section {
+    let inputs = period::inputs(visit, shown).into_iter().chain(inputs).collect();
+    let form = Form::get(visit.here().with("period", ""), inputs, "Show");
+    let form = if shown.is_some() { Block::CollapsedForm(summary, form) } else { form.into() };
+    Section::new("Period").presets(period::presets(visit, shown)).block(form)
 }
 
 /// Returns the notes of a response, as a warning if the period is not completely covered.

@@ -142,10 +142,11 @@ pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
 /// Shows a pool's usage against its quota, and what that means for its gate.
 pub(super) fn used(visit: &Visit, pool: &Pool) -> Cell {
     let used = Cell::volume(pool.used_bytes, pool.effective_quota_bytes);
-    match pool.gate.and_then(|gate| gate.summary(|time| visit.clock.minute(time))) {
-        Some(summary) => used.note(format!("Gate: {summary}")),
-        None => used,
-    }
+    let adjusted =
+        pool.adjusted_bytes.map(|bytes| format!("Adjusted to {}", quartermaster_types::quantity::human(bytes)));
+    let gate = pool.gate.and_then(|gate| gate.summary(|time| visit.clock.minute(time)));
+    let notes: Vec<String> = adjusted.into_iter().chain(gate.map(|summary| format!("Gate: {summary}"))).collect();
+    if notes.is_empty() { used } else { used.note(notes.join(". ")) }
 }
 
 /// Returns the actions for a pool's gate. Only a pool with a budget has any.

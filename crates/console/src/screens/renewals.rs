@@ -2,23 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_types::api::{
-    ExpiringContract, ExpiringLicense, ExpiryLoss, Renewals, SeatDemand, SeatLevel, VolumeDemand, hours_text,
-    percent_text,
+    self, Date, ExpiringContract, ExpiringLicense, ExpiryLoss, PeriodPreset, Renewals, SeatDay, SeatDemand, SeatLevel,
+    Sufficiency, Verdict, VolumeDemand, hours_text, percent_text,
 };
+use quartermaster_types::quantity;
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
+use super::{period, usage};
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Cell, Control, Input, Page, Section, Table, Tone, joined, sentence};
+use crate::view::{Block, Cell, Chart, Control, Input, Page, Section, Table, Tone, Unit, joined, sentence};
 use crate::visit::Visit;
 
 /// Maximum number of rows for the numbers of held seats, besides the row for 0. More numbers are grouped into ranges.
 const MAX_LEVELS: u64 = 12;
+/// Maximum number of stacks that get a chart.
+const MAX_CHARTS: usize = 10;
+const OPTIONS: &str = "Other dates, or later expiries";
 
 /// Returns the API request for the page.
 pub(crate) fn request(visit: &Visit) -> Url {
-    period_form::with_period(visit, Url::api("renewals")).with("within", visit.param("within").trim())
+    period::add_to(Url::api("renewals"), visit, PeriodPreset::Last365Days).with("within", visit.param("within").trim())
 }
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
@@ -28,7 +34,12 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let renewals: Renewals = match visit.api.get(request(visit)).await {
         Ok(renewals) => renewals,
         Err(problem) => {
-            return Ok(page.problem(problem).section(period_form::picker(visit, None, inputs(visit.param("within")))));
+            return Ok(page.problem(problem).section(period_form::picker(
+                visit,
+                None,
+                OPTIONS,
+                inputs(visit.param("within")),
+            )));
         }
     };
     let Renewals { from, to, within_days, .. } = renewals;
@@ -37,13 +48,33 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
         .links([period_form::csv_link(visit, "export/renewals.csv")])
         .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
-        .section(period_form::picker(visit, Some((from, to)), inputs(&within_days.to_string())))
+        .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string())))
         .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))
         .section((!renewals.contracts.is_empty()).then(|| contracts(visit, &renewals.contracts)))
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));
-    page = renewals.seat_types.iter().take(MAX_SEAT_TYPES).map(seats).fold(page, Page::section);
+
+    let today = visit.clock.days_ago(0);
+    let charted = (from.max(Date(today.0 - chrono::Days::new((MAX_DAYS - 1).into()))), to.min(today));
+    for stack in renewals.stacks.iter().filter(|stack| stack.peak_bytes > 0).take(MAX_CHARTS) {
+        let section = Section::new(&format!("Volume of {}", stack.stack));
+        let facts = Block::facts([("Today's quota", verdict(stack.verdict.as_ref()))]);
+        page = page.section(section.block(facts).block(usage::of_stack(visit, charted, &stack.stack).await));
+    }
+    for demand in renewals.seat_types.iter().take(MAX_SEAT_TYPES) {
+        page = page.section(seats(demand, seat_chart(visit, charted, &demand.product).await));
+    }
     let more = period_form::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+fn verdict(verdict: Option<&Verdict>) -> Cell {
+    let Some(verdict) = verdict else { return Cell::text("") };
+    let tone = match verdict.result {
+        Sufficiency::Enough => Tone::Good,
+        Sufficiency::Short => Tone::Warning,
+        Sufficiency::Unknown | Sufficiency::Other => Tone::Info,
+    };
+    Cell::badge(tone, verdict.result.as_str()).note(verdict.explanation())
 }
 
 fn contracts(visit: &Visit, all: &[ExpiringContract]) -> Section {
@@ -56,9 +87,11 @@ fn contracts(visit: &Visit, all: &[ExpiringContract]) -> Section {
             Cell::number(one.reduced),
             Cell::figure(waited.unwrap_or_default()),
             Cell::text(one.shortfalls()),
+            verdict(one.verdict.as_ref()),
         ]
     };
-    let heads = ["Source", "Expires", "Features", "Reduced features", "Jobs waited", "Short without renewal"];
+    let heads =
+        ["Source", "Expires", "Features", "Reduced features", "Jobs waited", "Short features", "Without renewal"];
     Section::new("Expiring contracts")
         .block(Block::Table(Table::new(&heads, all.iter().take(MAX_ROWS).map(row))))
         .blocks(period_form::truncation(all.len(), MAX_ROWS, "contracts"))
@@ -90,31 +123,25 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
 fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
     let used = match (loss.peak, loss.current) {
         (Some(peak), _) => {
-            let usual = loss.daily.as_ref().map(|daily| format!("95% of days: {}", loss.amount(daily.p95)));
-            Cell::figure(loss.amount(peak)).note(usual.unwrap_or_default())
+            let usual = loss.daily.as_ref().map(|daily| format!("95% of days: {}", loss.needed(daily.p95)));
+            Cell::figure(loss.needed(peak)).note(usual.unwrap_or_default())
         }
-        (None, Some(current)) => Cell::figure(loss.amount(current)).note("In use now"),
+        (None, Some(current)) => Cell::figure(loss.needed(current)).note("In use now"),
         (None, None) => Cell::figure(""),
-    };
-    let verdict = match (loss.days_above, loss.current) {
-        (Some(0), _) => Cell::text("The rest was enough"),
-        (Some(1), _) => Cell::badge(Tone::Warning, "short on 1 day"),
-        (Some(days), _) => Cell::badge(Tone::Warning, &format!("short on {days} days")),
-        (None, Some(current)) if current > loss.after => Cell::badge(Tone::Warning, "short now"),
-        (None, Some(_)) => Cell::text("The rest is enough"),
-        (None, None) => Cell::text(""),
     };
     // The name of a source's meter must keep its case.
     let what =
         if loss.source.is_some() { loss.what.clone() } else { sentence(&loss.what).trim_end_matches('.').into() };
-    [Cell::text(what).note(loss.change()), used, verdict]
+    [Cell::text(what).note(loss.change()), used, verdict(loss.verdict.as_ref())]
 }
 
 fn stacks(stacks: &[VolumeDemand]) -> Section {
     let row = |stack: &VolumeDemand| {
         let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes]);
-        let mut cells = vec![Cell::text(&stack.stack), Cell::bytes(stack.quota_bytes)];
-        cells.extend(daily.map_or_else(|| [""; 5].map(Cell::figure), |daily| daily.map(Cell::bytes)));
+        let mut cells = vec![Cell::text(&stack.stack), Cell::figure(quantity::volume(stack.quota_bytes))];
+        cells.extend(
+            daily.map_or_else(|| [""; 5].map(Cell::figure), |daily| daily.map(quantity::at_least).map(Cell::figure)),
+        );
         cells.extend([stack.idle_days, stack.days_over].map(|days| Cell::number(days.into())));
         cells
     };
@@ -134,17 +161,34 @@ fn stacks(stacks: &[VolumeDemand]) -> Section {
         .blocks(period_form::truncation(stacks.len(), MAX_ROWS, "stacks"))
 }
 
-fn seats(seats: &SeatDemand) -> Section {
+async fn seat_chart(visit: &Visit, (from, to): (Date, Date), seat_type: &str) -> Result<Block> {
+    let url = Url::api("seats").join(seat_type).join("history").with("from", from).with("to", to);
+    let days = visit.api.get::<api::Page<SeatDay>>(url).await?.items;
+    if days.is_empty() {
+        return Ok(Block::Empty("No day was recorded."));
+    }
+
+    let values = |day: &SeatDay| (vec![super::seats::peak(day)], Some(day.count));
+    let bars = usage::daily_bars(from, to, |date| days.iter().find(|day| day.day == date).map(values));
+    Ok(Block::Chart(Chart::new("Peak by day", Unit::Seats, &["Peak"], &bars)))
+}
+
+fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
+    let users =
+        seats.denied_users.filter(|users| *users > 0).map(|users| format!("{users} counting each user once a day"));
+    let repeats_verdict = seats.verdict.as_ref().is_some_and(|verdict| verdict.reason == seats.text);
     let facts = [
+        ("Today's seats", verdict(seats.verdict.as_ref())),
         ("Licensed", Cell::number(seats.count)),
         ("Most held at once", Cell::number(seats.peak_used)),
-        ("True denials", Cell::number(seats.true_denials)),
+        ("True denials", Cell::number(seats.true_denials).note(users.unwrap_or_default())),
         ("Waiting time", Cell::figure(format!("{} hours", hours_text(seats.waited_ms))).note(waiters(seats.served))),
     ];
     Section::new(&format!("Seats of {}", seats.product))
         .half()
-        .block(Block::text(&seats.text))
         .block(Block::facts(facts))
+        .block(chart)
+        .blocks((!repeats_verdict).then(|| Block::text(&seats.text)))
         .block(levels(&seats.levels).or("No seat time was measured."))
 }
 

@@ -7,7 +7,7 @@ use quartermaster_types::duration;
 use serde_json::json;
 
 use super::features;
-use super::period::{self, Period};
+use super::period;
 use super::{journal, usage};
 use crate::api::Result;
 use crate::forms::SEAT_RULES;
@@ -129,7 +129,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
 
 /// Charts the daily peaks of the selected period and, if there were any, its true denials.
 async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Section>)> {
-    let Period { from, to } = Period::of(visit);
+    let (from, to) = period::days(visit);
     let url = Url::api("seats").join(seat_type).join("history").with("from", from).with("to", to);
     let days = visit.api.get::<api::Page<SeatDay>>(url).await?.items;
     let chart = |title, series, values: fn(&SeatDay) -> (Vec<u64>, Option<u64>)| {
@@ -149,10 +149,10 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
     let denials =
         has_denials.then(|| chart("True denials by day", "True denials", |day| (vec![day.true_denials], None)));
     let none = (!has_denials).then_some(Block::Empty("There were no true denials in this period."));
-    Ok((peaks.presets(period::presets(visit)).blocks(none), denials))
+    Ok((peaks.presets(period::presets(visit, Some((from, to)))).blocks(none), denials))
 }
 
-fn peak(day: &SeatDay) -> u64 {
+pub(super) fn peak(day: &SeatDay) -> u64 {
     day.peak_seats.unwrap_or(day.peak_used)
 }
 

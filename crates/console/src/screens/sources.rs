@@ -8,7 +8,7 @@ use quartermaster_types::api::{
 };
 
 use super::features;
-use super::period::{self, Period};
+use super::period;
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
@@ -127,7 +127,7 @@ fn messages(messages: &[SourceMessage]) -> Option<Section> {
 /// Charts a meter's daily values. Days without a reading are omitted.
 pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
     let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
-    let Period { from, to } = Period::of(visit);
+    let (from, to) = period::days(visit);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
     let bar = |one: &SourceDay| Bar {
         names: (one.day.to_string(), one.day.0.format("%m-%d").to_string()),
@@ -137,7 +137,8 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
     let peak = if days.items.iter().any(|day| day.estimated) { "Estimated daily peak" } else { "Daily peak" };
     let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, peak) };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
-    let section = Section::new(&format!("{}: days with readings", meter.name)).presets(period::presets(visit));
+    let section =
+        Section::new(&format!("{}: days with readings", meter.name)).presets(period::presets(visit, Some((from, to))));
     Ok(if bars.is_empty() {
         section.block(Block::text("There were no readings in this period."))
     } else {

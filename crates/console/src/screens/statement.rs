@@ -1,10 +1,13 @@
 //! The Statement screen: who used how much in a period, and what each of them pays.
 
-use quartermaster_types::api::{self, SeatType, Statement, StatementHolder, StatementPool, hours_text, percent_text};
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_types::api::{
+    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, hours_text, percent_text,
+};
 use quartermaster_types::quantity::human;
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
-use super::pools;
+use super::{period, pools};
 use crate::api::Result;
 use crate::url::Url;
 use crate::view::{Block, Cell, Choice, Control, Input, Page, Section, Table, Tone, grouped};
@@ -12,34 +15,45 @@ use crate::visit::Visit;
 
 /// Maximum number of seat types to choose from.
 const MAX_CHOICES: usize = 1_000;
+const OPTIONS: &str = "Split a cost, or choose dates and payers";
 
-/// Returns the API request for the page. Its `for` parameter is `stack:NAME`, `type:NAME` or empty.
+/// Returns the API request for the page. Its `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`, `by:index` or
+/// empty.
 pub(crate) fn request(visit: &Visit) -> Url {
-    let url = period_form::with_period(visit, Url::api("statement")).with("cost", visit.param("cost").trim());
+    let mut url =
+        period::add_to(Url::api("statement"), visit, PeriodPreset::LastMonth).with("cost", visit.param("cost").trim());
+    let groups = visit.param("groups").split(',').map(str::trim).filter(|group| !group.is_empty());
+    url.pairs.extend(groups.map(|group| ("group".to_owned(), group.to_owned())));
+
     match visit.param("for").split_once(':') {
-        Some((kind @ ("stack" | "type"), name)) => url.with(kind, name),
+        Some((kind @ ("stack" | "type" | "by"), name)) => url.with(kind, name),
+        Some(("workers", name)) => url.with("type", name).with("by", "workers"),
         _ => url,
     }
 }
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let inputs = vec![
-        Input::new("for", "For", scopes(visit).await?).value(visit.param("for")),
-        Input::new("cost", "Total cost", Control::Line("text")).value(visit.param("cost")),
-    ];
+    let line = |name, label| Input::new(name, label, Control::Line("text")).value(visit.param(name));
+    let mut inputs = vec![line("cost", "Total cost")];
+    if visit.may(Right::View) {
+        inputs.push(Input::new("for", "For", scopes(visit).await?).value(visit.param("for")));
+        inputs.push(line("groups", "Paying groups (a, b)"));
+    }
+
     let mut page = Page::new("statement", "Statement");
     page.is_live = false;
     let statement: Statement = match visit.api.get(request(visit)).await {
         Ok(statement) => statement,
-        Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, inputs))),
+        Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, OPTIONS, inputs))),
     };
     let Statement { from, to, .. } = statement;
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
         .links([period_form::csv_link(visit, "export/statement.csv")])
         .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
-        .section(period_form::picker(visit, Some((from, to)), inputs))
-        .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)));
+        .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs))
+        .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
+        .section((!statement.adjustments.is_empty()).then(|| adjustments(&statement)));
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
         if seats.held_ms == 0 {
@@ -59,26 +73,35 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 async fn scopes(visit: &Visit) -> Result<Control> {
     let types: api::Page<SeatType> = visit.api.get(Url::api("seats").with("limit", MAX_CHOICES)).await?;
     let choice = |kind, label, name: &str| Choice::new(&format!("{kind}:{name}"), &format!("{label} {name}"), "");
-    let mut choices = vec![Choice::new("", "Everything", "")];
+    let mut choices = vec![Choice::new("", "Everything", ""), Choice::new("by:index", "Indexes", "")];
     choices.extend(pools::stacks(visit).await?.iter().map(|stack| choice("stack", "Stack", &stack.id)));
     choices.extend(types.items.iter().map(|seats| choice("type", "Seats of", &seats.product)));
+    let with_workers = types.items.iter().filter(|seats| seats.workers > 0);
+    choices.extend(with_workers.map(|seats| choice("workers", "Workers of", &seats.product)));
     Ok(Control::Select(choices))
 }
 
 fn volume(visit: &Visit, statement: &Statement) -> Section {
+    if statement.by.is_some() {
+        return indexes(statement);
+    }
+
     let row = |pool: &StatementPool| {
         let name = match &pool.name {
             Some(name) if pool.deleted => Cell::text(name).note("Deleted"),
-            Some(name) => visit.named("pool", name),
+            Some(name) => {
+                visit.named("pool", name).note(pool.owner.as_ref().map(|it| format!("Owner: {it}")).unwrap_or_default())
+            }
             None => Cell::text(Statement::NO_POOL),
         };
         let peak = pool.peak_day.map_or(Cell::figure(""), |day| Cell::bytes(pool.peak_bytes).note(day.to_string()));
         let over = match pool.days_over {
             0 => Cell::text("0"),
-            1 => Cell::badge(Tone::Warning, "1 day"),
-            days => Cell::badge(Tone::Warning, &format!("{days} days")),
+            1 => Cell::badge(Tone::Warning, "1 day over"),
+            days => Cell::badge(Tone::Warning, &format!("{days} days over")),
         };
-        let mut cells = vec![name, Cell::text(&pool.stack), Cell::bytes(pool.used_bytes), share(pool.share_ppm)];
+        let mut cells =
+            vec![name, Cell::text(&pool.stack), used(pool.used_bytes, pool.reported_bytes), share(pool.share_ppm)];
         cells.extend(pool.cost_cents.map(cost));
         cells.extend([peak, over]);
         cells
@@ -92,13 +115,45 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.pools.len(), MAX_ROWS, "pools"))
 }
 
+fn used(bytes: u64, reported: Option<u64>) -> Cell {
+    Cell::bytes(bytes).note(reported.map(|bytes| format!("Reported: {}", human(bytes))).unwrap_or_default())
+}
+
+fn indexes(statement: &Statement) -> Section {
+    let rows = statement.indexes.iter().take(MAX_ROWS).map(|index| {
+        let cells = [Cell::text(index.label()), used(index.used_bytes, index.reported_bytes), share(index.share_ppm)];
+        cells.into_iter().chain(index.cost_cents.map(cost)).collect()
+    });
+    let mut heads = vec!["Index", "Volume", "Share"];
+    if statement.indexes.iter().any(|index| index.cost_cents.is_some()) {
+        heads.push("Cost");
+    }
+
+    let mut section = Section::new("Volume by index").block(Table::new(&heads, rows).or("No usage was reported."));
+    section.note = human(statement.used_bytes);
+    section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
+}
+
+fn adjustments(statement: &Statement) -> Section {
+    let rows = statement.adjustments.iter().take(MAX_ROWS).map(|one| {
+        let pool = Cell::text(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
+        let pool = pool.note(one.index.as_ref().map(|index| format!("Index {index}")).unwrap_or_default());
+        vec![Cell::text(one.day.to_string()), pool, Cell::figure(one.change()), Cell::text(&one.reason)]
+    });
+    Section::new("Adjustments")
+        .block(Block::Table(Table::new(&["Day", "Pool", "Adjustment", "Reason"], rows)))
+        .blocks(period_form::truncation(statement.adjustments.len(), MAX_ROWS, "adjustments"))
+}
+
 fn holders(title: &str, (head, unnamed): (&str, &str), holders: &[StatementHolder]) -> Section {
     let row = |holder: &StatementHolder| {
         let name = Cell::text(holder.name.as_deref().unwrap_or(unnamed));
-        let cells = [name, Cell::figure(hours_text(holder.held_ms)), share(holder.share_ppm)];
+        let cells =
+            [name, Cell::figure(hours_text(holder.worker_ms.unwrap_or(holder.held_ms))), share(holder.share_ppm)];
         cells.into_iter().chain(holder.cost_cents.map(cost)).collect()
     };
-    let mut heads = vec![head, "Seat-hours", "Share"];
+    let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "Worker-hours" } else { "Seat-hours" };
+    let mut heads = vec![head, hours, "Share"];
     heads.extend(holders.iter().any(|holder| holder.cost_cents.is_some()).then_some("Cost"));
     Section::new(title)
         .half()

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::projection::pool_usage::MAX_CLOSED_DAYS;
-use quartermaster_types::api::{Date, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow};
+use quartermaster_types::api::{
+    Date, DayState, PeriodPreset, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow,
+};
 
-use super::period::{self, Period};
+use super::period;
 use super::{pools, totals};
 use crate::api::{Problem, Result};
 use crate::forms;
@@ -38,32 +40,31 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let pool = visit.param("pool").trim();
     let offered = if pool.is_empty() { &DIMENSIONS[..] } else { &IN_POOLS[..] };
     let by = offered.iter().copied().find(|by| *by == visit.param("by")).unwrap_or(offered[0]);
-    let day = |name, default: Date| match visit.param(name) {
-        "" => default.to_string(),
-        day => day.to_owned(),
-    };
-    let period = Period::of(visit);
-    let (from, to) = (day("from", period.from), day("to", period.to));
-    let query = |url: Url| url.with("by", by).with("pool", pool).with("from", &from).with("to", &to);
-    let inputs = vec![
+    let query = |url: Url| url.with("by", by).with("pool", pool);
+    let url = period::add_to(query(Url::api("usage/days")), visit, PeriodPreset::Recent);
+    let history = visit.api.get::<UsageHistory>(url.with("limit", MAX_NAMES)).await;
+
+    let shown = history.as_ref().ok().map(|history| (history.from, history.to));
+    let mut inputs = vec![
         Input::new("pool", "Pool", forms::pool_control(visit, true).await).value(pool),
         Input::new("by", "Split by", Control::select(offered)).value(by),
-        Input::new("from", "From", Control::Line("date")).value(&from),
-        Input::new("to", "To", Control::Line("date")).value(&to),
     ];
-    let days = Section::new("By day").presets(period::presets(visit)).block(Form::get(visit.here(), inputs, "Show"));
+    inputs.extend(period::inputs(visit, shown));
+    let days =
+        Section::new("By day").presets(period::presets(visit, shown)).block(Form::get(visit.here(), inputs, "Show"));
     let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
-    let history: UsageHistory = match visit.api.get(query(Url::api("usage/days")).with("limit", MAX_NAMES)).await {
+
+    let history = match history {
         Ok(history) => history,
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
     let chart = split(&history, &quotas(visit, &history, pool).await?);
     let open = Notice::new(Tone::Warning, "Today's usage is incomplete.")
         .more("Slaves hold their reports until the cluster has a leader.");
-    let csv = Link::new("CSV", query(visit.page("export/usage.csv")));
+    let csv = Link::new("CSV", query(visit.page("export/usage.csv")).with("from", history.from).with("to", history.to));
     Ok(page
         .notice(visit.age.map(|_| open))
-        .section(days.links([csv]).block(chart).blocks(forgotten(&history)))
+        .section(days.links([csv]).block(chart).blocks(remarks(&history)))
         .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
         .section(changes(visit, by, pool, history.to).await.half())
         .section(Section::new("Last 48 hours").block(hours(visit).await)))
@@ -94,10 +95,23 @@ async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTr
     Ok(days.map(|day| (day.day, sum(day.rows.iter().filter(counts).filter_map(|row| row.quota_bytes)))).collect())
 }
 
-/// Says when the data starts, because a missing bar looks the same as a day without usage.
-fn forgotten(history: &UsageHistory) -> Option<Block> {
-    let kept = history.kept_from.filter(|kept| *kept > history.from)?;
-    Some(Block::text(format!("Usage by {} is available only from {kept} onward.", history.by)))
+/// Says which days are unknown or adjusted, because a missing bar looks the same as a day without usage.
+fn remarks(history: &UsageHistory) -> Vec<Block> {
+    let mut remarks = Vec::new();
+    if let Some(kept) = history.kept_from.filter(|kept| *kept > history.from) {
+        remarks.push(format!("Usage by {} is available only from {kept} onward.", history.by));
+    }
+
+    let kept: Vec<_> = history.states.iter().filter(|days| Some(days.to) >= history.kept_from).cloned().collect();
+    let unknown = DayState::Unknown.days_in(&kept);
+    if !unknown.is_empty() {
+        remarks.push(format!("Usage is incomplete or missing for {unknown}."));
+    }
+
+    if history.days.iter().any(|day| day.reported_bytes.is_some()) {
+        remarks.push("Some days were adjusted. The statement also shows what was reported.".to_owned());
+    }
+    remarks.into_iter().map(Block::text).collect()
 }
 
 /// Charts daily usage against the quota, split by the largest names of the period.
@@ -131,8 +145,8 @@ fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
 
 /// Charts a pool's usage, split by sourcetype if the cluster keeps that for the selected period.
 pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
-    let period = Period::of(visit);
-    let age = (visit.clock.days_ago(0).0 - period.from.0).num_days();
+    let period = period::days(visit);
+    let age = (visit.clock.days_ago(0).0 - period.0.0).num_days();
     let is_split = visit.rules.counts_usage_by_pool() && usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
     let chart = async {
         if !is_split {
@@ -141,22 +155,28 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
         let history = days(visit, period, "sourcetype", ("pool", name)).await?;
         Ok::<_, Problem>(split(&history, &quotas(visit, &history, name).await?))
     };
-    Section::new("By day").presets(period::presets(visit)).block(chart.await)
+    Section::new("By day").presets(period::presets(visit, Some(period))).block(chart.await)
 }
 
 /// Charts a slave's usage.
 pub(super) async fn of_slave(visit: &Visit, id: &str) -> Section {
-    let section = Section::new("By day").presets(period::presets(visit));
-    match days(visit, Period::of(visit), "slave", ("name", id)).await {
-        Ok(history) => section.block(of_one(&history)).blocks(forgotten(&history)),
+    let period = period::days(visit);
+    let section = Section::new("By day").presets(period::presets(visit, Some(period)));
+    match days(visit, period, "slave", ("name", id)).await {
+        Ok(history) => section.block(of_one(&history)).blocks(remarks(&history)),
         Err(problem) => section.block(problem),
     }
 }
 
+/// Charts a stack's usage against its quota.
+pub(super) async fn of_stack(visit: &Visit, period: (Date, Date), stack: &str) -> Result<Block> {
+    Ok(of_one(&days(visit, period, "stack", ("name", stack)).await?))
+}
+
 /// Fetches daily usage. `only` is the parameter that selects a name or a pool, with its value.
-async fn days(visit: &Visit, period: Period, by: &str, only: (&str, &str)) -> Result<UsageHistory> {
+async fn days(visit: &Visit, (from, to): (Date, Date), by: &str, only: (&str, &str)) -> Result<UsageHistory> {
     let url = Url::api("usage/days").with("by", by).with(only.0, only.1).with("limit", MAX_NAMES);
-    visit.api.get(url.with("from", period.from).with("to", period.to)).await
+    visit.api.get(url.with("from", from).with("to", to)).await
 }
 
 fn of_one(history: &UsageHistory) -> Block {

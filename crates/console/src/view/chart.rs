@@ -14,6 +14,8 @@ const MAX_STEPS: u64 = 4;
 /// A quota above this multiple of the highest bar is not drawn, because it would flatten the bars. Licensed seats are
 /// always drawn, so that unused seats do not look like missing data.
 const FAR: u64 = 4;
+/// A chart with this many bars shows a trend, for which the distance to the quota is the point.
+const TREND_BARS: usize = 90;
 /// The fraction of its slot that a bar fills.
 const FILL: f64 = 0.72;
 
@@ -83,7 +85,9 @@ impl Chart {
     pub(crate) fn new(title: &'static str, unit: Unit, series: &[&str], bars: &[Bar]) -> Chart {
         let (limit, base) = unit.limit_and_base();
         let highest = bars.iter().map(|bar| bar.parts.iter().copied().fold(0, u64::saturating_add)).max().unwrap_or(0);
-        let near = |bar: &Bar| bar.limit.filter(|limit| matches!(unit, Unit::Seats) || limit / FAR <= highest);
+        let near = |bar: &Bar| {
+            bar.limit.filter(|limit| matches!(unit, Unit::Seats) || bars.len() >= TREND_BARS || limit / FAR <= highest)
+        };
         let highest = bars.iter().filter_map(near).fold(highest.max(1), u64::max);
         let step = round_step(highest, base);
         let steps = highest.div_ceil(step);

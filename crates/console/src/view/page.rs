@@ -57,6 +57,7 @@ pub(crate) enum Block {
     Table(Table),
     /// A table that is collapsed to this summary until the reader opens it.
     Collapsed(String, Table),
+    CollapsedForm(&'static str, Form),
     Chart(Chart),
     Form(Form),
 }

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, UserCommand};
+use super::accounting::adjustment::AdjustUsage;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
 use super::cluster::node::{NodeCommand, TicketCommand};
 use super::cluster::policy::{Choice, Policy};
@@ -186,6 +187,8 @@ pub enum Command {
     },
     /// A command about gates or their agents. Requires rules version 9 or later.
     Gate(Box<GateCommand>),
+    /// Corrects the usage of a day. Requires rules version 9 or later.
+    AdjustUsage(Box<AdjustUsage>),
 }
 
 impl Command {
@@ -227,6 +230,7 @@ impl Command {
             Command::Backup(_) => CommandKind::Backup,
             Command::RestoreCluster(_) => CommandKind::RestoreCluster,
             Command::Conditional(conditional) => conditional.command.kind(),
+            Command::AdjustUsage(_) => CommandKind::AdjustUsage,
             Command::MoveSlaves(_) => CommandKind::MoveSlaves,
             Command::Source(command) => command.kind(),
             Command::Gate(command) => command.kind(),

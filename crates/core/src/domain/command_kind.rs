@@ -170,6 +170,8 @@ pub enum CommandKind {
     AttachIdentity,
     /// People were moved to another issuer.
     MovePeople,
+    /// The usage of a day was corrected.
+    AdjustUsage,
 }
 
 /// The hash chain that a record belongs to.
@@ -235,6 +237,7 @@ impl CommandKind {
             CommandKind::ForgetAgents => "forget_agents",
             CommandKind::CountRefusals => "count_refusals",
             CommandKind::ReportUsage => "report_usage",
+            CommandKind::AdjustUsage => "adjust_usage",
             CommandKind::EditSlave => "edit_slave",
             CommandKind::ForgetSlave => "forget_slave",
             CommandKind::CreateUser => "create_user",

@@ -30,7 +30,10 @@ pub(super) fn cost(events: &[Event]) -> usize {
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
-        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) | Event::Oidc(_) | Event::Gate(_) => 1,
+        Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. })
+        | Event::Oidc(_)
+        | Event::Gate(_)
+        | Event::UsageAdjusted(_) => 1,
         _other => 0,
     };
     events.iter().map(cost_of).sum()

@@ -1,10 +1,13 @@
 //! Events, which describe the changes that a record makes. They carry everything that `evolve` needs, so the state can
 //! be rebuilt from the journal alone.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::account::oidc::OidcEvent;
 use super::account::user::{Right, Token, User};
+use super::accounting::adjustment::Adjustment;
 use super::cluster::backup::BackupEvent;
 use super::cluster::node::{NodeAddress, Ticket};
 use super::cluster::policy::{Choice, Policy};
@@ -222,6 +225,8 @@ pub enum Event {
     Oidc(Box<OidcEvent>),
     /// An event about gates or their agents.
     Gate(Box<GateEvent>),
+    /// An adjustment was set, or removed if it has no bytes.
+    UsageAdjusted(Arc<Adjustment>),
 }
 
 /// A usage report and its result.

@@ -257,6 +257,9 @@ impl Ledger {
         apply::apply_reports(state, reports);
         if let Outcome::Refused(refusal) = &record.outcome {
             seat::history::count_refusals(state, record.kind, refusal, 1);
+            if record.kind == CommandKind::TakeSeat {
+                super::accounting::demand::refused(state, &record.actor.user, refusal);
+            }
         }
         let reported = fair_use::reports::count(state, record, reports, slaves);
         super::account::derived::track(state, record);

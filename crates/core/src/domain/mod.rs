@@ -116,6 +116,7 @@ fn decide_command<'a>(
         Command::Backup(command) => cluster::backup::decide(state, command),
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
         Command::Gate(command) => gate::decide(state, actor, command),
+        Command::AdjustUsage(request) => accounting::adjustment::adjust(state, request),
         Command::Source(command) => source::decide(state, actor, command),
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
@@ -185,6 +186,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
         Event::Gate(event) => gate::evolve(state, event),
+        Event::UsageAdjusted(adjustment) => accounting::adjustment::adjusted(state, adjustment),
         Event::Source(event) => source::evolve(state, event),
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
         Event::Job(event) => job::evolve(state, event),
@@ -201,6 +203,9 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     gate::day_closed(state);
     seat::history::keep_counts(state);
     accounting::seats::close_day(state, &closed.calendar);
+    accounting::demand::close_day(state);
+    accounting::lost::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);
+    accounting::adjustment::forget_old(state);
     seat::day_closed(state, closed.day);
 }

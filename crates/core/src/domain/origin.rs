@@ -114,6 +114,7 @@ impl RefusedRequest {
             Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
+            Command::AdjustUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
             Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),

@@ -464,6 +464,7 @@ pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Mem
 }
 
 pub(super) fn deleted(state: &mut State, name: &Name) {
+    super::accounting::demand::pool_ending(state, name);
     let sized = sized_sums(state);
     let quota_bytes = state.pools.by_name.get(name).map_or(0, |pool| effective_quota(state, pool, &sized));
     let pool = state.pools.by_name.remove(name).expect("a deleted pool was created before");

@@ -172,5 +172,9 @@ predicates! {
         /// Readings of status programs are stored as changes and include the holders. Sources can be larger, and their
         /// history ends only by age.
         has_surveys,
+        /// Demand, worker time and lost days are recorded, and usage by index is archived.
+        records_demand,
+        /// The usage of a day can be adjusted.
+        has_adjustments,
     }
 }

@@ -350,6 +350,7 @@ fn check_description(state: &State, name: &Name, description: &Description, most
 }
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
+    super::accounting::demand::check_source(state, event.source());
     let now = state.now;
     let today = state.calendar.today;
     let keeps_peaks = state.rules.keeps_source_counter_peaks();

@@ -61,6 +61,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
             | SeatEvent::CountExpired { seat_type: name },
         ) => name,
         Event::Oidc(event) => event.object(),
+        Event::UsageAdjusted(adjustment) => &adjustment.pool_name,
         Event::Gate(event) => event.object()?,
         Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,

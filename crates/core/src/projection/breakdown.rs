@@ -8,6 +8,8 @@ use super::pools;
 use super::select::smallest;
 use super::slave_usage::COMBINED;
 use super::usage::{Dimension, OTHER, UsageHistory, totals_on};
+use crate::domain::accounting::adjustment;
+use crate::domain::accounting::volume::{self, Volume};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -75,11 +77,58 @@ fn bare(name: &str, bytes: u64) -> Row<'_> {
     Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None }
 }
 
+/// Replaces the bytes of `totals`, and keeps the quotas of its pools.
+fn with_volume(mut totals: DayTotals, volume: Volume) -> DayTotals {
+    totals.bytes = volume.bytes();
+    totals.unpooled_bytes = volume.unpooled_bytes;
+    totals.stacks.extend(volume.stacks);
+    for used in volume.pools {
+        totals.pools.entry(used.pool).or_default().used_bytes = used.bytes;
+    }
+    totals
+}
+
 impl<'a> Breakdown<'a> {
+    /// Returns true if this grouping outlasts the retention period.
+    const fn is_archived(self) -> bool {
+        matches!(self.by, By::Pool | By::Stack | By::Dimension(Dimension::Index))
+    }
+
+    /// Returns true if [`Breakdown::totals`] differs from what was reported for a day.
+    #[must_use]
+    pub fn is_adjusted(self, day: Day) -> bool {
+        matches!(self.by, By::Pool | By::Stack) && adjustment::between(self.state, day, day).next().is_some()
+    }
+
+    /// Returns the reported totals of a day, if they are kept for this grouping.
+    #[must_use]
+    pub fn reported_totals(self, day: Day) -> Option<DayTotals> {
+        match totals_on(self.state, day) {
+            None if self.is_archived() => Some(with_volume(DayTotals::default(), volume::on(self.state, day)?)),
+            retained => retained,
+        }
+    }
+
+    /// Like [`Breakdown::reported_totals`], but includes the adjustments of pools and stacks.
+    #[must_use]
+    pub fn totals(self, day: Day) -> Option<DayTotals> {
+        let reported = self.reported_totals(day);
+        if !self.is_adjusted(day) {
+            return reported;
+        }
+
+        let reported = reported.unwrap_or_default();
+        let mut volume = Volume::from(&reported);
+        adjustment::apply(self.state, day, &mut volume);
+        Some(with_volume(reported, volume))
+    }
+
     /// Returns all bytes of a day with these totals.
     #[must_use]
     pub fn bytes(self, totals: &DayTotals) -> u64 {
-        let of_pools = |pools: &[PoolUid]| pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).sum();
+        let of_pools = |pools: &[PoolUid]| {
+            pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).fold(0, u64::saturating_add)
+        };
         self.pools.map_or(totals.bytes, of_pools)
     }
 
@@ -124,10 +173,14 @@ impl<'a> Breakdown<'a> {
         if let Some(pools) = self.split_pools() {
             return Box::new(self.rows_in_pools(day, totals, pools));
         }
-        let with_quota = |name, used: &DayUse| Row {
+
+        // The archive has the quotas of stacks, but not those of pools.
+        let has_quotas =
+            self.by == By::Stack || day == self.state.calendar.today || self.state.usage.days.contains_key(&day);
+        let with_quota = move |name, used: &DayUse| Row {
             used_bytes: Reverse(used.used_bytes),
             name,
-            quota_bytes: Some(used.quota_bytes),
+            quota_bytes: has_quotas.then_some(used.quota_bytes),
         };
         match self.by {
             By::Pool => {
@@ -158,7 +211,7 @@ impl<'a> Breakdown<'a> {
         }
     }
 
-    /// Returns the first day from which all days are kept in this grouping. A later day without rows had no usage.
+    /// Returns the first day from which all days are kept in this grouping.
     #[must_use]
     pub fn kept_from(self) -> Day {
         if self.split_pools().is_some() {
@@ -171,8 +224,19 @@ impl<'a> Breakdown<'a> {
         };
         let days = &self.state.usage.days;
         let lost = days.iter().rev().find(|(day, totals)| totals.bytes > 0 && !has_rows(**day));
-        let first = lost.map(|(day, _)| Day(day.0 + 1)).or_else(|| days.keys().next().copied());
-        first.unwrap_or(self.state.calendar.today)
+        if let Some((day, _)) = lost {
+            return Day(day.0 + 1);
+        }
+
+        let retained = days.keys().next().copied().unwrap_or(self.state.calendar.today);
+        if !self.is_archived() {
+            return retained;
+        }
+
+        let first = adjustment::first_day(self.state).min(retained);
+        let was_used = |day: Day| self.state.accounting.volume.on(day).any(|volume| volume.bytes() > 0);
+        let lost = (first.0..retained.0).rfind(|day| !has_rows(Day(*day)) && was_used(Day(*day)));
+        lost.map_or(first, |day| Day(day + 1))
     }
 
     /// Returns true if a row [`OTHER`] may stand for names that are not kept.
@@ -186,7 +250,7 @@ impl<'a> Breakdown<'a> {
     /// omitted if it may be part of [`OTHER`] on either day.
     #[must_use]
     pub fn largest_changes(self, days: [Day; 2], most: usize) -> Vec<(String, [u64; 2])> {
-        let totals = days.map(|day| totals_on(self.state, day).unwrap_or_default());
+        let totals = days.map(|day| self.totals(day).unwrap_or_default());
         let mut names: BTreeMap<Cow<'_, str>, [u64; 2]> = BTreeMap::new();
         for (nth, (day, totals)) in days.into_iter().zip(&totals).enumerate() {
             for row in self.rows(day, totals) {

@@ -1,42 +1,149 @@
 //! How much of what is licensed was needed in a period, as a basis for renewals.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use super::statement::{Period, volume_on};
+use quartermaster_types::api::DayState;
+
+use super::day_state;
+use super::statement::{Period, SeatDays};
+use crate::domain::accounting::demand::{self, DayDemand};
+use crate::domain::accounting::seats::Unit;
+use crate::domain::accounting::{adjustment, volume};
 use crate::domain::name::Name;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-/// The daily volume of a stack.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct StackDays {
-    /// The bytes of each of the period's [days](Period::volume_days), including idle ones.
-    pub bytes: Vec<u64>,
-    /// The days on which the stack exceeded its quota.
-    pub over: BTreeSet<Day>,
+/// The recorded demand of a period, by day.
+pub struct Records(BTreeMap<Day, Vec<Arc<DayDemand>>>);
+
+impl Records {
+    #[must_use]
+    pub fn new(state: &State, period: Period) -> Records {
+        let archived = period.recent_days(state).map(|day| (day, state.accounting.demand.on(day).cloned().collect()));
+        let mut days: BTreeMap<Day, Vec<_>> = archived.collect();
+        if let Some(today) = days.get_mut(&state.calendar.today) {
+            today.extend(demand::today(state).map(Arc::new));
+        }
+        Records(days)
+    }
+
+    /// Returns a day's entries. There are several if cluster time was set back, and none before rules version 9.
+    #[must_use]
+    pub fn on(&self, day: Day) -> &[Arc<DayDemand>] {
+        self.0.get(&day).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the state of a day for a series. `is_whole` says whether an entry covers that series.
+    pub fn state(&self, state: &State, day: Day, is_whole: impl Fn(&DayDemand) -> bool) -> DayState {
+        let entries = self.on(day);
+        day_state::of_measured(state, day, !entries.is_empty() && entries.iter().all(|entry| is_whole(entry)))
+    }
+
+    /// Returns the number of users who were denied a type, each counted once a day, or `None` if nothing was recorded.
+    #[must_use]
+    pub fn denied_users(&self, seat_type: &str) -> Option<u64> {
+        let days = self.0.values().flatten().filter_map(|day| day.types.get(seat_type));
+        days.map(|demand| demand.denied_users).reduce(u64::saturating_add)
+    }
 }
 
-/// Returns the daily volume of the stacks that exist or were used in the period.
-#[must_use]
-pub fn stacks(state: &State, period: Period) -> BTreeMap<Name, StackDays> {
-    let idle = StackDays { bytes: vec![0; period.volume_days(state).count()], over: BTreeSet::new() };
+/// The volume of a stack on one day, including adjustments.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StackDay {
+    pub day: Day,
+    /// If this is false, the amounts are only lower bounds.
+    pub is_known: bool,
+    pub bytes: u64,
+    /// The smallest quota that holds `bytes`, and leaves the stack's `MAX` pool enough beside those of a fixed size.
+    pub needed: u64,
+    /// The volume of slaves that were in no pool, which may belong to any stack of the active group.
+    pub unpooled: u64,
+    /// True if the reported volume exceeded that day's quota.
+    pub is_over: bool,
+}
+
+/// The daily usage in a period.
+pub struct Past<'a> {
+    pub state: &'a State,
+    pub period: Period,
+    pub records: Records,
+    /// The days with any data, for the stacks that exist or were used.
+    pub stacks: BTreeMap<Name, Vec<StackDay>>,
+    /// The statistics of each seat type, for the days on which it had any activity.
+    pub seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
+    pub seat_time: SeatDays,
+}
+
+impl<'a> Past<'a> {
+    #[must_use]
+    pub fn new(state: &'a State, period: Period) -> Past<'a> {
+        let records = Records::new(state, period);
+        let stacks = stacks(state, period, &records);
+        let seat_time = SeatDays::new(state, period, Unit::Seats);
+        Past { state, period, records, stacks, seats: seat_days(state, period), seat_time }
+    }
+
+    /// Returns the milliseconds at each number of held seats.
+    #[must_use]
+    pub fn levels(&self, seat_type: &str) -> Vec<(u64, u64)> {
+        self.seat_time.without_lost(self.state).levels(seat_type)
+    }
+
+    /// Returns a type's peaks on its active days, followed by 0 for the idle ones. The list is empty if the type was
+    /// neither held nor measured, because that does not show that its seats are not needed.
+    #[must_use]
+    pub fn peaks(&self, seat_type: &str, peak: fn(&SeatDay) -> u64) -> Vec<u64> {
+        let days = self.seats.get(&Name::from(seat_type)).map_or(&[][..], Vec::as_slice);
+        if days.iter().all(|day| day.peak_held == 0) && self.levels(seat_type).is_empty() {
+            return Vec::new();
+        }
+        days.iter().map(|day| peak(day)).chain([0]).collect()
+    }
+}
+
+fn stacks(state: &State, period: Period, records: &Records) -> BTreeMap<Name, Vec<StackDay>> {
+    let has_data = |day: &Day| volume::exists(state, *day) || adjustment::between(state, *day, *day).next().is_some();
+    let idle =
+        |day| StackDay { day, is_known: day_state::of_volume(state, day) != DayState::Unknown, ..StackDay::default() };
+    let idle: Vec<StackDay> = period.recent_days(state).filter(has_data).map(idle).collect();
     let mut stacks: BTreeMap<_, _> = state.licensing.stacks.keys().map(|id| (id.clone(), idle.clone())).collect();
-    for (nth, day) in period.volume_days(state).enumerate() {
-        for volume in volume_on(state, day) {
-            for (id, used) in &volume.stacks {
-                let stack = stacks.entry(id.clone()).or_insert_with(|| idle.clone());
-                stack.bytes[nth] = stack.bytes[nth].saturating_add(used.used_bytes);
-                stack.over.extend(used.is_over().then_some(day));
+    let set_aside_now = demand::set_aside(state);
+
+    for (nth, &StackDay { day, .. }) in idle.iter().enumerate() {
+        let mut volume = volume::on(state, day).unwrap_or_default();
+        for (id, used) in &volume.stacks {
+            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth].is_over = used.is_over();
+        }
+
+        adjustment::apply(state, day, &mut volume);
+        for (id, used) in &volume.stacks {
+            let stack = &mut stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth];
+            stack.bytes = used.used_bytes;
+            stack.needed = used.used_bytes;
+        }
+
+        // Today's pools count too, because they are the ones that a smaller license would have to serve.
+        for (pool, set_aside) in records.on(day).iter().flat_map(|record| &record.set_aside).chain(&set_aside_now) {
+            let used = volume.bytes_of(Some(*pool));
+            if used > 0
+                && let Some(days) = state.pools.histories.get(pool).and_then(|pool| stacks.get_mut(&pool.stack))
+            {
+                days[nth].needed = days[nth].needed.max(used.saturating_add(*set_aside));
+            }
+        }
+
+        for (id, days) in &mut stacks {
+            if state.licensing.stacks.get(id).is_some_and(|stack| stack.group == state.licensing.active_group) {
+                days[nth].unpooled = volume.unpooled_bytes;
             }
         }
     }
     stacks
 }
 
-/// Returns the statistics of each seat type for the days of the period on which it had any activity.
-#[must_use]
-pub fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {
+fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {
     let mut types: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let Some(first) = period.recent_days(state).next() else { return types };
     let later = state.seats.days.range((first, Name::default())..);

@@ -84,6 +84,12 @@ impl<'a> Coverage<'a> {
         losses
     }
 
+    /// Returns the amount that is licensed right after a license has expired.
+    #[must_use]
+    pub fn after(&self, license: &License, of: Allowance<'a>) -> u64 {
+        self.at(of, end_of(license.expires))
+    }
+
     /// Returns the largest licensed amount at any start date between `since` and now.
     fn most_since(&self, of: Allowance<'a>, since: Moment) -> u64 {
         let Some(timeline) = self.timelines.get(&of).filter(|_| since <= self.state.now) else { return 0 };

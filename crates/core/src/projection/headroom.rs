@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::domain::account::binding;
+use crate::domain::accounting::adjustment;
 use crate::domain::event::DayUse;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::{self, Pool, Quota};
@@ -47,14 +48,15 @@ impl<'a> Headroom<'a> {
         headroom
     }
 
-    /// Returns today's usage and quota of each pool that a slave or pattern refers to.
+    /// Returns today's adjusted usage and quota of each pool that a slave or pattern refers to.
     #[must_use]
     pub fn pools(&self, state: &State) -> BTreeMap<&'a Name, DayUse> {
         let pools = || self.slaves.values().flatten().chain(self.patterns.values()).copied();
         // Only a `MAX` pool needs these sums, and computing them scans all pools.
         let sized = if pools().any(|pool| pool.quota == Quota::Max) { pool::sized_sums(state) } else { Map::new() };
+        let today = state.calendar.today;
         let used = |pool: &Pool| DayUse {
-            used_bytes: pool.used.on(state.calendar.today),
+            used_bytes: pool.used.on(today).saturating_add_signed(adjustment::sum(state, today, Some(pool.uid))),
             quota_bytes: pool::effective_quota(state, pool, &sized),
         };
         pools().map(|pool| (&pool.name, used(pool))).collect()

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::usage::totals_on;
-use crate::domain::accounting::MAX_DAYS;
-use crate::domain::accounting::seats::{self, SeatTime};
-use crate::domain::accounting::volume::Volume;
+use super::usage::{Dimension, UsageHistory};
+use crate::domain::accounting::lost::is_lost;
+use crate::domain::accounting::seats::{self, SeatTime, Unit};
+use crate::domain::accounting::{MAX_DAYS, adjustment, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
@@ -27,18 +27,16 @@ impl Period {
         (self.from.max(today.back(MAX_DAYS)).0..=self.to.min(today).0).map(Day)
     }
 
-    /// Returns the days of the period whose volume is known. A day without any usage is one of them.
-    pub fn volume_days(self, state: &State) -> impl Iterator<Item = Day> + use<> {
-        let oldest = [state.accounting.volume.first(), state.usage.days.get_min().map(|(day, _)| *day)];
-        let first = oldest.into_iter().flatten().fold(state.calendar.today, Day::min);
-        Period { from: self.from.max(first), ..self }.recent_days(state)
+    /// Returns the number of its days that have begun.
+    #[must_use]
+    pub fn length(self, state: &State) -> u32 {
+        (self.to.min(state.calendar.today).0 + 1).saturating_sub(self.from.0)
     }
-}
 
-/// Returns the entries that add up to a day's volume.
-pub(super) fn volume_on(state: &State, day: Day) -> impl Iterator<Item = Arc<Volume>> + '_ {
-    let recent = totals_on(state, day).map(|totals| Arc::new(Volume::from(&totals)));
-    state.accounting.volume.on(day).cloned().chain(recent)
+    /// Returns the days of the period that have a volume, even if it is zero or incomplete.
+    pub fn volume_days(self, state: &State) -> impl Iterator<Item = Day> {
+        self.recent_days(state).filter(|day| volume::exists(state, *day))
+    }
 }
 
 /// The volume of all pools that had the same name and stack.
@@ -49,7 +47,9 @@ pub struct PoolSum {
     pub stack: Name,
     /// True if such a pool exists now.
     pub exists: bool,
+    /// The volume, including adjustments.
     pub bytes: u64,
+    pub reported_bytes: u64,
     /// The first day with the highest volume, unless the pool was not used.
     pub peak_day: Option<Day>,
     pub peak_bytes: u64,
@@ -59,7 +59,8 @@ pub struct PoolSum {
 }
 
 impl PoolSum {
-    fn add(&mut self, day: Day, bytes: u64, is_over: bool) {
+    fn add(&mut self, day: Day, bytes: u64, reported: u64, is_over: bool) {
+        self.reported_bytes = self.reported_bytes.saturating_add(reported);
         let (earlier, was_over) = if self.latest.0 == day { (self.latest.1, self.latest.2) } else { (0, false) };
         self.latest = (day, earlier.saturating_add(bytes), was_over || is_over);
         self.bytes = self.bytes.saturating_add(bytes);
@@ -70,16 +71,18 @@ impl PoolSum {
     }
 }
 
-/// Returns the pools that exist or were used in the period, largest first.
+/// Returns the pools that exist or were used in the period, largest first. A deleted pool shares the row of its
+/// successor only if `merges_deleted` is true.
 #[must_use]
-pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
+pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum> {
     let mut sums: Vec<PoolSum> = Vec::new();
-    let mut by_name: BTreeMap<(Name, Name), usize> = BTreeMap::new();
+    let mut by_name: BTreeMap<(Name, Name, bool), usize> = BTreeMap::new();
     let mut row_of = |sums: &mut Vec<PoolSum>, uid: PoolUid| {
         // Pools that were deleted before rules version 7 have lost their names.
         let known = state.pools.histories.get(&uid).map(|pool| (pool.name.clone(), pool.stack.clone()));
         let (name, stack) = known.unwrap_or_else(|| (format!("#{uid}").into(), Name::default()));
-        *by_name.entry((name.clone(), stack.clone())).or_insert_with(|| {
+        let is_separate = !merges_deleted && !state.pools.names.contains_key(&uid);
+        *by_name.entry((name.clone(), stack.clone(), is_separate)).or_insert_with(|| {
             sums.push(PoolSum { name: Some(name), stack, ..PoolSum::default() });
             sums.len() - 1
         })
@@ -91,22 +94,48 @@ pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
         rows.insert(*uid, row);
     }
     let mut unpooled = PoolSum::default();
-    for day in period.volume_days(state) {
-        for volume in volume_on(state, day) {
-            unpooled.add(day, volume.unpooled_bytes, false);
-            for used in &volume.pools {
-                let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
-                sums[row].add(day, used.bytes, used.is_over);
-            }
+    for day in period.recent_days(state) {
+        let reported = volume::on(state, day).unwrap_or_default();
+        let mut volume = reported.clone();
+        adjustment::apply(state, day, &mut volume);
+
+        unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, false);
+        for used in &volume.pools {
+            let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
+            sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), used.is_over);
         }
     }
     sums.push(unpooled);
-    sums.retain(|sum| sum.exists || sum.bytes > 0);
+    sums.retain(|sum| sum.exists || sum.bytes > 0 || sum.reported_bytes > 0);
     sums.sort_by(|one, other| (other.bytes, &one.name, &one.stack).cmp(&(one.bytes, &other.name, &other.stack)));
     sums
 }
 
-/// The seat time of a period.
+/// Returns the name, the adjusted bytes and the reported bytes of each index, largest first.
+#[must_use]
+pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name, u64, u64)> {
+    let mut sums: BTreeMap<&Name, (u64, i64)> = BTreeMap::new();
+    for day in period.recent_days(state) {
+        for (name, bytes) in usage.names(day, Dimension::Index).into_iter().flatten() {
+            let (reported, _) = sums.entry(name).or_default();
+            *reported = reported.saturating_add(*bytes);
+        }
+        for adjustment in adjustment::between(state, day, day) {
+            let Some(name) = &adjustment.target.index else { continue };
+            let (_, change) = sums.entry(name).or_default();
+            *change = change.saturating_add(adjustment.bytes);
+        }
+    }
+
+    let rows = sums
+        .into_iter()
+        .map(|(name, (reported, change))| (name.clone(), reported.saturating_add_signed(change), reported));
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by_key(|(_, bytes, _)| Reverse(*bytes));
+    rows
+}
+
+/// The seat time or worker time of a period.
 pub struct SeatDays(Vec<(Day, Arc<SeatTime>)>);
 
 /// The seat time of one type, in milliseconds. Both lists add up to the same time, and begin with the largest item.
@@ -121,12 +150,13 @@ pub struct Holders {
 impl SeatDays {
     /// Collects the days of a period on which seat time was measured.
     #[must_use]
-    pub fn new(state: &State, period: Period) -> SeatDays {
+    pub fn new(state: &State, period: Period, unit: Unit) -> SeatDays {
+        let archive = if unit == Unit::Seats { &state.accounting.seats } else { &state.accounting.workers };
         let mut all = Vec::new();
         for day in period.recent_days(state) {
-            all.extend(state.accounting.seats.on(day).map(|time| (day, Arc::clone(time))));
+            all.extend(archive.on(day).map(|time| (day, Arc::clone(time))));
             if day == state.calendar.today {
-                all.extend(seats::today(state).map(|time| (day, Arc::new(time))));
+                all.extend(seats::today(state, unit).map(|time| (day, Arc::new(time))));
             }
         }
         SeatDays(all)
@@ -151,9 +181,30 @@ impl SeatDays {
         past.chain(state.seats.types.keys()).collect::<BTreeSet<_>>().into_iter().cloned().collect()
     }
 
-    /// Returns the time for which users and groups held seats of a type.
+    /// Returns the groups whose members held a seat.
     #[must_use]
-    pub fn holders(&self, seat_type: &str) -> Holders {
+    pub fn groups(&self) -> BTreeSet<&Name> {
+        let types = self.0.iter().flat_map(|(_, time)| time.types.values());
+        types.flat_map(|time| &time.groups).flat_map(|(names, _)| names).collect()
+    }
+
+    /// Returns the milliseconds for which all licensed seats of a type were held.
+    #[must_use]
+    pub fn full_ms(&self, seat_type: &str) -> u64 {
+        let days = self.0.iter().filter_map(|(_, day)| day.types.get(seat_type)).filter(|time| time.licensed > 0);
+        days.flat_map(|time| time.levels.iter().filter(|(held, _)| *held >= time.licensed)).map(|(_, ms)| ms).sum()
+    }
+
+    /// Leaves out the days of which a part was lost. Their sessions seem to last all through the gap.
+    #[must_use]
+    pub fn without_lost(&self, state: &State) -> SeatDays {
+        SeatDays(self.0.iter().filter(|(day, _)| !is_lost(state, *day)).cloned().collect())
+    }
+
+    /// Returns the time for which users and groups held seats of a type. Only the `paying` groups count, unless that
+    /// set is empty.
+    #[must_use]
+    pub fn holders(&self, seat_type: &str, paying: &BTreeSet<Name>) -> Holders {
         let mut users = BTreeMap::new();
         let mut memberships = BTreeMap::new();
         for time in self.0.iter().filter_map(|(_, time)| time.types.get(seat_type)) {
@@ -162,11 +213,12 @@ impl SeatDays {
         }
         let mut groups = BTreeMap::new();
         for (names, ms) in memberships {
+            let names: Vec<&Name> = names.iter().filter(|name| paying.is_empty() || paying.contains(*name)).collect();
             if names.is_empty() {
                 add(&mut groups, None, ms);
             }
             let parts = split(ms, &vec![1; names.len()]);
-            names.iter().zip(parts).for_each(|(name, part)| add(&mut groups, Some(name), part));
+            names.into_iter().zip(parts).for_each(|(name, part)| add(&mut groups, Some(name), part));
         }
         Holders { users: ranked(users), groups: ranked(groups) }
     }

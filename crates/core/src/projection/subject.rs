@@ -102,6 +102,7 @@ impl Subject {
             | Event::RoleDeleted { name }
             | Event::UserGroupPut { name, .. }
             | Event::UserGroupDeleted { name } => self.is(name),
+            Event::UsageAdjusted(adjustment) => self.is(&adjustment.pool_name),
             Event::Gate(event) => event.object().is_some_and(|name| self.is(name)),
             Event::Source(event) => self.is(event.source()),
             Event::KeyTrusted { key } => self.is(&key.id) || self.is(&key.label),

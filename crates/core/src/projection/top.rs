@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::breakdown::Breakdown;
 use super::select::smallest;
-use super::usage::{OTHER, totals_on};
+use super::usage::OTHER;
 use crate::domain::time::Day;
 
 /// Number of preceding days over which averages and peaks are computed.
@@ -44,7 +44,7 @@ impl TopRow {
 /// Returns the `most` largest names of a day, the largest first.
 #[must_use]
 pub fn top(breakdown: Breakdown<'_>, day: Day, most: usize) -> Vec<TopRow> {
-    let totals = totals_on(breakdown.state, day).unwrap_or_default();
+    let totals = breakdown.totals(day).unwrap_or_default();
     let largest = smallest(breakdown.rows(day, &totals).filter(|row| row.used_bytes.0 > 0), most);
     let places: BTreeMap<&str, usize> = largest.iter().map(|row| &*row.name).zip(0..).collect();
     let mut rows: Vec<TopRow> = largest
@@ -52,7 +52,7 @@ pub fn top(breakdown: Breakdown<'_>, day: Day, most: usize) -> Vec<TopRow> {
         .map(|row| TopRow { name: row.name.to_string(), used_bytes: row.used_bytes.0, earlier: Vec::new() })
         .collect();
     for earlier in (day.back(DAYS).max(breakdown.kept_from()).0..day.0).map(Day) {
-        let totals = totals_on(breakdown.state, earlier).unwrap_or_default();
+        let Some(totals) = breakdown.totals(earlier) else { continue };
         let (mut found, mut has_other) = (vec![None; rows.len()], false);
         for row in breakdown.rows(earlier, &totals) {
             has_other |= breakdown.has_other() && row.name == OTHER;

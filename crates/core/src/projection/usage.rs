@@ -8,6 +8,7 @@ use super::hours::Hours;
 use super::pool_hours::PoolHours;
 use super::pool_usage::PoolUsage;
 use super::slave_usage::SlaveDays;
+use crate::domain::accounting::MAX_DAYS;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name, text_hash};
@@ -86,6 +87,8 @@ pub struct UsageHistory {
     pub pool_hours: PoolHours,
     /// The largest sourcetypes and slaves of each pool. Checkpointed in separate chunks.
     pub pools: PoolUsage,
+    /// Bytes by index of the days beyond the retention. `None` before rules version 9. Checkpointed in separate chunks.
+    pub archived_indexes: Option<Map<Day, Map<Name, u64>>>,
 }
 
 /// A history as stored in checkpoints: the current day is stored like all others.
@@ -158,7 +161,13 @@ impl UsageHistory {
 
     /// Bytes of a day by name; `None` if a closed day had none, or is not kept.
     pub(super) fn names(&self, day: Day, dimension: Dimension) -> Option<&Map<Name, u64>> {
-        if day == self.today { Some(&self.open[dimension as usize]) } else { self.days.get(&(day, dimension)) }
+        if day == self.today {
+            return Some(&self.open[dimension as usize]);
+        }
+        match self.days.get(&(day, dimension)) {
+            None if dimension == Dimension::Index => self.archived_indexes.as_ref()?.get(&day),
+            retained => retained,
+        }
     }
 
     /// Samples the state's own counters if this record ends an hour or a day. `state` is the state after the record.
@@ -167,6 +176,9 @@ impl UsageHistory {
         self.pool_hours.follow(record, state);
         let Outcome::Done(events) = &record.outcome else { return };
         self.pools.follow(events, state);
+        if state.rules.records_demand() {
+            self.archived_indexes.get_or_insert_default();
+        }
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
             let most =
                 if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
@@ -196,6 +208,14 @@ impl UsageHistory {
     fn redate(&mut self, wrong: WrongDays) {
         // A day that was closed under the date of the newly opened day is wrongly dated too.
         self.put_away();
+        if let Some(archive) = &mut self.archived_indexes {
+            // These days are about to be merged, which happens among the retained ones.
+            for (day, names) in archive.clone().range(wrong.right_date(wrong.from)..) {
+                self.days.insert((*day, Dimension::Index), names.clone());
+                archive.remove(day);
+            }
+        }
+
         let keys: Vec<(Day, Dimension)> = self.days.keys().filter(|(day, _)| *day >= wrong.from).copied().collect();
         for (day, dimension) in keys {
             let names = self.days.remove(&(day, dimension)).unwrap_or_default();
@@ -214,8 +234,19 @@ impl UsageHistory {
         let kept = self.days.keys().filter(|(_, dimension)| *dimension == Dimension::Sourcetype).count();
         let surplus = kept.saturating_sub(self.retention_days as usize);
         let keys = self.days.keys().copied().take_while(|(day, _)| *day < oldest).take(surplus * Dimension::ALL.len());
-        for key in keys.collect::<Vec<_>>() {
-            self.days.remove(&key);
+        for (day, dimension) in keys.collect::<Vec<_>>() {
+            let names = self.days.remove(&(day, dimension)).unwrap_or_default();
+            if dimension == Dimension::Index {
+                self.archive_indexes(day, names);
+            }
+        }
+    }
+
+    fn archive_indexes(&mut self, day: Day, names: Map<Name, u64>) {
+        let Some(archive) = &mut self.archived_indexes else { return };
+        archive.insert(day, names);
+        if archive.len() > MAX_DAYS as usize {
+            *archive = archive.without_min().1;
         }
     }
 

@@ -32,6 +32,8 @@ const HOURS: u8 = 3;
 const POOL_HOURS: u8 = 4;
 /// The tag for chunks that hold each pool's usage by sourcetype and slave, which is tracked since rules version 7.
 const POOLS: u8 = 5;
+/// The tag for chunks that hold usage by index beyond the retention, which is archived since rules version 9.
+const INDEXES: u8 = 6;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
 /// The size of the projection's chunks in bytes.
@@ -159,6 +161,9 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
         let pools = codec::encode(USAGE_FORMAT, &frozen.usage.pools);
         pools.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOLS, chunk))?;
     }
+    if let Some(indexes) = &frozen.usage.archived_indexes {
+        codec::encode(USAGE_FORMAT, indexes).chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(INDEXES, chunk))?;
+    }
     if !frozen.state.rules.checkpoints_slave_usage() || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
@@ -185,6 +190,7 @@ pub(crate) fn from_chunks(
     let mut hours = Vec::new();
     let mut pool_hours = Vec::new();
     let mut pools = Vec::new();
+    let mut indexes = Vec::new();
     for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {
@@ -195,6 +201,7 @@ pub(crate) fn from_chunks(
             Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
             Some((&POOL_HOURS, chunk)) => pool_hours.extend_from_slice(chunk),
             Some((&POOLS, chunk)) => pools.extend_from_slice(chunk),
+            Some((&INDEXES, chunk)) => indexes.extend_from_slice(chunk),
             Some(_) | None => return Err(damaged("has a chunk of an unknown type")),
         }
     }
@@ -214,6 +221,9 @@ pub(crate) fn from_chunks(
     }
     if !pools.is_empty() {
         usage.pools = codec::decode(USAGE_FORMAT, &pools).map_err(broken)?;
+    }
+    if !indexes.is_empty() {
+        usage.archived_indexes = Some(codec::decode(USAGE_FORMAT, &indexes).map_err(broken)?);
     }
     if !slaves.is_empty() {
         usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;

@@ -68,6 +68,7 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
         | Command::EditOwnedPool { .. }
         | Command::MoveSlaves(_)
         | Command::Source(_)
+        | Command::AdjustUsage(_)
         | Command::Gate(_)
         | Command::DeletePool { .. } => true,
         // A new cluster grants its built-in licenses before it serves requests.

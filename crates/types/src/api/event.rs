@@ -111,6 +111,8 @@ events! {
     SlaveEdited { slave: String, label: String }
     /// A slave was removed from the list of known slaves.
     SlaveForgotten { slave: String }
+    /// The usage of a day was corrected.
+    UsageAdjusted { adjustment: super::UsageAdjustment }
     /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// An agent read a source, or failed to read it. For a status program, only the values that changed are listed.

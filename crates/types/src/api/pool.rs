@@ -70,6 +70,9 @@ pub struct Pool {
     /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
+    /// Today's usage after adjustments, which its gate follows; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adjusted_bytes: Option<u64>,
 }
 
 /// A slave, which is an instance that reports usage.

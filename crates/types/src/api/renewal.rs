@@ -3,6 +3,52 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Date, PeriodCoverage, Timestamp, amount_text};
+use crate::quantity;
+
+string_enum! {
+    /// Whether an amount would have served the demand of a period.
+    pub enum Sufficiency {
+        /// All demand would have been served at once.
+        Enough = "enough",
+        /// Some demand would not have been served at once.
+        Short = "short",
+        /// Days are missing, or demand may have been higher than the recorded use.
+        Unknown = "unknown",
+    }
+}
+
+/// The cluster's judgment of an amount.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Verdict {
+    /// The result.
+    pub result: Sufficiency,
+    /// Sentences that explain the result.
+    pub reason: String,
+    /// The number of the period's days that were fully observed.
+    pub observed_days: u32,
+}
+
+impl Verdict {
+    /// Creates a verdict.
+    #[must_use]
+    pub const fn new(result: Sufficiency, reason: String, observed_days: u32) -> Verdict {
+        Verdict { result, reason, observed_days }
+    }
+
+    /// Returns the reason, followed by the number of observed days.
+    #[must_use]
+    pub fn explanation(&self) -> String {
+        format!("{} ({} observed)", self.reason, quantity::counted(self.observed_days.into(), "day"))
+    }
+}
+
+/// Like [`amount_text`], but rounds up, so that a license of the amount shown is sufficient.
+#[must_use]
+pub fn needed_text(amount: u64, unit: &str) -> String {
+    if unit == "bytes" { quantity::at_least(amount) } else { amount_text(amount, unit) }
+}
 
 /// The licenses that expire soon, and the demand for seats and volume in a period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +93,9 @@ pub struct ExpiringLicense {
     pub expires: Timestamp,
     /// The limits that drop at that time; empty if other licenses make up for it.
     pub losses: Vec<ExpiryLoss>,
+    /// The worst verdict among `losses`; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 /// The features of a source that expire at the same time.
@@ -68,6 +117,9 @@ pub struct ExpiringContract {
     pub short: Vec<ExpiryLoss>,
     /// The total time that jobs have waited for these features in the period; null if none of them is bound.
     pub waited_ms: Option<u64>,
+    /// The worst verdict among the features; absent if none loses seats.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 impl ExpiringContract {
@@ -127,13 +179,22 @@ pub struct ExpiryLoss {
     pub days_above: Option<u32>,
     /// The percentiles of the daily values, for the quota of a stack and for a meter.
     pub daily: Option<Percentiles>,
+    /// The verdict on `after`; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 impl ExpiryLoss {
     /// Formats an amount of this limit for display.
     #[must_use]
     pub fn amount(&self, amount: u64) -> String {
-        amount_text(amount, &self.unit)
+        if self.unit == "bytes" { quantity::volume(amount) } else { amount_text(amount, &self.unit) }
+    }
+
+    /// Formats a use of this limit for display, rounded up.
+    #[must_use]
+    pub fn needed(&self, amount: u64) -> String {
+        needed_text(amount, &self.unit)
     }
 
     /// Formats the change of this limit for display, such as `10 to 4`.
@@ -188,6 +249,12 @@ pub struct SeatDemand {
     pub waited_ms: u64,
     /// A sentence that summarizes the demand.
     pub text: String,
+    /// The users behind `true_denials`, each counted once a day; absent if no day has recorded them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub denied_users: Option<u64>,
+    /// The verdict on the seats and workers that are licensed now; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 /// The time for which exactly this many seats were held.
@@ -212,7 +279,8 @@ pub struct VolumeDemand {
     pub stack: String,
     /// Today's quota.
     pub quota_bytes: u64,
-    /// The percentiles of the daily volume in bytes; null if there is no data. Idle days count as 0.
+    /// The percentiles of the daily volume in bytes; null if there is no data. Idle days count as 0, and unknown
+    /// days are left out.
     pub percentiles: Option<Percentiles>,
     /// The highest daily volume.
     pub peak_bytes: u64,
@@ -220,4 +288,7 @@ pub struct VolumeDemand {
     pub idle_days: u32,
     /// The number of days on which the stack exceeded that day's quota.
     pub days_over: u32,
+    /// The verdict on today's quota; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }

@@ -240,6 +240,9 @@ pub struct SeatDay {
     pub held_ms: u64,
     /// Total waiting time of the queued checkouts that got a seat, in milliseconds.
     pub waited_ms: u64,
+    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<super::DayState>,
 }
 
 string_enum! {

@@ -202,6 +202,9 @@ pub struct SourceDay {
     /// True if the meter's values are estimates; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub estimated: bool,
+    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<super::DayState>,
 }
 
 /// Formats an amount in a meter's unit for display.

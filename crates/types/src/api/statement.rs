@@ -5,36 +5,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Date;
+use super::{Date, PeriodCoverage, UsageAdjustment};
 
 /// The share that stands for the whole, in parts per million.
 pub const WHOLE_PPM: u64 = 1_000_000;
 /// Maximum number of digits before the decimal point of a cost. Spreadsheets preserve 15 digits.
 const MAX_COST_DIGITS: usize = 13;
-
-string_enum! {
-    /// A period of license days, relative to today.
-    pub enum PeriodPreset {
-        /// The previous calendar month.
-        LastMonth = "last-month",
-        /// The current calendar month, up to and including today.
-        ThisMonth = "this-month",
-        /// The previous calendar quarter.
-        LastQuarter = "last-quarter",
-        /// The current calendar quarter, up to and including today.
-        ThisQuarter = "this-quarter",
-        /// The previous calendar year.
-        LastYear = "last-year",
-        /// The current calendar year, up to and including today.
-        ThisYear = "this-year",
-        /// The 30 days before today.
-        Last30Days = "last-30-days",
-        /// The 90 days before today.
-        Last90Days = "last-90-days",
-        /// The 365 days before today.
-        Last365Days = "last-365-days",
-    }
-}
 
 /// An amount of money in any currency, which is written with two decimal places, such as `1200.50`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +27,12 @@ impl FromStr for Cents {
 
     fn from_str(text: &str) -> Result<Cents, CentsError> {
         let (units, cents) = text.trim().split_once('.').unwrap_or((text.trim(), "0"));
+
+        // Without a decimal point, a comma may itself be the decimal separator.
+        let is_grouped =
+            text.contains('.') && !units.starts_with(',') && units.split(',').skip(1).all(|group| group.len() == 3);
+        let units = if is_grouped { &units.replace(',', "") } else { units };
+
         let fits =
             |digits: &str, most| (1..=most).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit());
         if !fits(units, MAX_COST_DIGITS) || !fits(cents, 2) {
@@ -80,19 +62,6 @@ pub fn hours_text(ms: u64) -> String {
     format!("{}.{:02}", hundredths / 100, hundredths % 100)
 }
 
-/// The part of a period for which the cluster has data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
-#[cfg_attr(not(feature = "server"), non_exhaustive)]
-pub struct PeriodCoverage {
-    /// The first day with data; null if there is none.
-    pub from: Option<Date>,
-    /// The number of days with data, including days without usage.
-    pub days: u32,
-    /// True if the period has ended and all of it is covered.
-    pub complete: bool,
-}
-
 /// The volume of each pool and the seat time of each user and user group in a period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -110,12 +79,24 @@ pub struct Statement {
     pub notes: Vec<String>,
     /// The total cost from the request, in cents.
     pub cost_cents: Option<u64>,
-    /// The total volume of `pools`.
+    /// The total volume of `pools` or `indexes`.
     pub used_bytes: u64,
     /// The pools that exist or were used in the period, largest first.
     pub pools: Vec<StatementPool>,
     /// The seat types that exist, or were licensed or used in the period.
     pub seat_types: Vec<StatementSeatType>,
+    /// `index` or `workers`, if the request asked for that split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// The groups that the request chose; absent if all groups pay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paying_groups: Vec<String>,
+    /// The indexes, largest first. They take the place of `pools` if `by` is `index`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<StatementIndex>,
+    /// The adjustments that the volume includes, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub adjustments: Vec<UsageAdjustment>,
 }
 
 /// The volume of a pool in a period.
@@ -141,6 +122,38 @@ pub struct StatementPool {
     pub peak_bytes: u64,
     /// The number of days on which the pool exceeded its quota.
     pub days_over: u32,
+    /// The bytes that were reported; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
+    /// The user group that owns the pool now, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+}
+
+/// The volume of an index in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct StatementIndex {
+    /// The name; empty for usage without an index, and `(other)` for indexes that were not recorded individually.
+    pub name: String,
+    /// Bytes used in the period.
+    pub used_bytes: u64,
+    /// The share of the statement's volume, in parts per million.
+    pub share_ppm: u64,
+    /// The index's part of the cost, if a cost was split.
+    pub cost_cents: Option<u64>,
+    /// The bytes that were reported; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
+}
+
+impl StatementIndex {
+    /// Returns the name for display.
+    #[must_use]
+    pub fn label(&self) -> &str {
+        if self.name.is_empty() { "(no index)" } else { &self.name }
+    }
 }
 
 /// The seat time of a seat type in a period. The users and the groups each add up to the total.
@@ -172,6 +185,9 @@ pub struct StatementHolder {
     pub share_ppm: u64,
     /// The part of the cost, if a cost was split by the time of this seat type.
     pub cost_cents: Option<u64>,
+    /// The time for which workers were held, if `by` is `workers`. The share and the cost then follow this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_ms: Option<u64>,
 }
 
 impl Statement {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Timestamp};
+use super::{Date, DayRange, DayState, Timestamp};
 
 /// Usage by license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,9 @@ pub struct UsageHistory {
     pub kept_from: Option<Date>,
     /// The usage for each day.
     pub days: Vec<UsageDay>,
+    /// The state of every day up to today, in order; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub states: Vec<DayRange>,
 }
 
 /// The usage for one license day.
@@ -44,10 +47,17 @@ pub struct UsageDay {
     pub over: Option<bool>,
     /// Bytes used by slaves outside any pool.
     pub unpooled_bytes: u64,
-    /// Number of reports that were counted, across all pools; 0 for a caller who can see only the pools they own.
+    /// Number of reports that were counted, across all pools; 0 for a caller who can see only the pools they own,
+    /// and for a day beyond the retention period.
     pub reports: u64,
     /// The usage for each value of the dimension, largest first.
     pub rows: Vec<UsageRow>,
+    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<DayState>,
+    /// The bytes that were reported; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
 }
 
 /// The usage for one value of the dimension.
@@ -60,7 +70,7 @@ pub struct UsageRow {
     pub name: String,
     /// Bytes used.
     pub used_bytes: u64,
-    /// The quota, for pools and stacks.
+    /// The quota, for stacks, and for pools within the retention period.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
     /// For pools and stacks, true if the quota was exceeded.
@@ -69,6 +79,9 @@ pub struct UsageRow {
     /// The slave's label, if the row is for a slave that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// The bytes that were reported; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
 }
 
 /// Usage over the last 48 hours, grouped by the hour in which it was reported.
@@ -171,4 +184,53 @@ pub struct UsageTopRow {
     pub peak_day: Option<Date>,
     /// Bytes used one week earlier; null if unknown.
     pub before_bytes: Option<u64>,
+}
+
+/// A correction of the usage that was reported for a pool on a day.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct UsageAdjustment {
+    /// The license day.
+    pub day: Date,
+    /// The pool; null for the usage of slaves that were in no pool.
+    pub pool: Option<String>,
+    /// The index whose total is corrected too, if any.
+    pub index: Option<String>,
+    /// The bytes that are added to the reported ones; 0 if the adjustment was removed.
+    pub bytes: i64,
+    /// The reason that was given.
+    pub reason: String,
+}
+
+impl UsageAdjustment {
+    /// Formats the bytes with their sign.
+    #[must_use]
+    pub fn change(&self) -> String {
+        format!("{}{}", if self.bytes < 0 { '-' } else { '+' }, crate::quantity::volume(self.bytes.unsigned_abs()))
+    }
+}
+
+/// A request to correct usage. It replaces the adjustment that has the same day, pool and index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct NewAdjustment {
+    /// The license day.
+    pub day: Date,
+    /// The pool, which may have been deleted since; null for the usage of slaves that were in no pool.
+    pub pool: Option<String>,
+    /// The index whose total is corrected too.
+    pub index: Option<String>,
+    /// The bytes to add to the reported ones. A negative number subtracts, and 0 removes the adjustment.
+    pub bytes: i64,
+}
+
+impl NewAdjustment {
+    /// Creates a request that names no index.
+    #[must_use]
+    pub const fn new(day: Date, pool: Option<String>, bytes: i64) -> NewAdjustment {
+        NewAdjustment { day, pool, index: None, bytes }
+    }
 }

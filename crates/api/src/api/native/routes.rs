@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::{
-    account, agent, attention, audit, backup, cluster, forecast, gate, headroom, history, journal, license, oidc,
-    openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, source_feature,
+    account, adjustment, agent, attention, audit, backup, cluster, forecast, gate, headroom, history, journal, license,
+    oidc, openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, source_feature,
     statement, usage, user_group,
 };
 use super::schema;
@@ -305,7 +305,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())
-        .query(&["from", "to", "meter"]),
+        .query(&["period", "from", "to", "meter"]),
     sync_route("GET", "/api/v1/source-features", VIEW, source_feature::features)
         .operation("listSourceFeatures", "List the features of FlexNet, RLM and similar sources, the fullest first")
         .response(page::<schema::SourceFeature>())
@@ -337,11 +337,14 @@ pub static ROUTES: &[Route] = &[
         .read_only()
         .request(one::<schema::HeadroomQuery>())
         .response(one::<schema::Headroom>()),
+    async_route("PUT", "/api/v1/usage/adjustments", MANAGE_CLUSTER, |call| Box::pin(adjustment::put(call)))
+        .operation("adjustUsage", "Correct a pool's usage on a day; requires the Quartermaster-Reason header")
+        .request(one::<schema::NewAdjustment>()),
     sync_route("GET", "/api/v1/usage/days", VIEW, history::days)
         .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
         .for_owners()
         .response(one::<schema::UsageHistory>())
-        .query(&["from", "to", "by", "limit", "name", "pool"]),
+        .query(&["period", "from", "to", "by", "limit", "name", "pool"]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
         .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
         .for_owners()
@@ -351,7 +354,7 @@ pub static ROUTES: &[Route] = &[
         .operation("usageTotals", "Show a period's top consumers with their total and share")
         .for_owners()
         .response(one::<schema::UsageTotals>())
-        .query(&["from", "to", "by", "limit", "pool"]),
+        .query(&["period", "from", "to", "by", "limit", "pool"]),
     sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
         .operation("usageHours", "Show the last 48 hours of usage by stack")
         .response(one::<schema::UsageHours>()),
@@ -371,8 +374,9 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::Forecast>()),
     sync_route("GET", "/api/v1/statement", VIEW, statement::get)
         .operation("getStatement", "Show a period's volume by pool and seat time by user and group, and split a cost")
+        .for_owners()
         .response(one::<schema::Statement>())
-        .query(&["period", "from", "to", "cost", "stack", "type", "format"]),
+        .query(&["period", "from", "to", "cost", "stack", "type", "by", "group", "format"]),
     sync_route("GET", "/api/v1/renewals", VIEW, renewal::get)
         .operation("getRenewals", "Show the licenses that expire soon, and the demand for seats and volume")
         .response(one::<schema::Renewals>())
@@ -413,7 +417,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
         .operation("seatDays", "Show a seat type's daily usage, peaks and denials")
         .response(page::<schema::SeatDay>())
-        .query(&["from", "to"]),
+        .query(&["period", "from", "to"]),
     sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
         .operation("listSessions", "List sessions and queue entries; users without the view right see only their own")
         .response(page::<schema::Seat>())
@@ -483,7 +487,7 @@ pub static ROUTES: &[Route] = &[
     async_route("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
         .operation("trueUpReport", "Download a signed report of entitlements and usage for a period")
         .response(Shape::Archive)
-        .query(&["from", "to", "person", "anonymous", "short_excerpt"])
+        .query(&["period", "from", "to", "person", "anonymous", "short_excerpt"])
         .long(),
     async_route("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
         .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text rights")

@@ -23,6 +23,7 @@ use excerpt::Excerpt;
 use licenses::Licenses;
 pub use lines::Lines;
 use lines::{Draft, Kind};
+use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
@@ -43,6 +44,8 @@ use crate::csv;
 
 /// Maximum number of days in a report: three years, a common contract term.
 pub const MAX_REPORT_DAYS: u32 = 1_100;
+/// Maximum number of adjustments that get a note of their own.
+const MAX_ADJUSTMENT_NOTES: usize = 50;
 
 /// The period and the users that a report covers.
 #[derive(Debug, Clone)]
@@ -97,6 +100,7 @@ impl Report {
     pub fn new(scope: Scope, state: &State, describe: Describe) -> Report {
         Report {
             days: Days::new(scope.from, state),
+            notes: adjustment_notes(&scope, state),
             scope,
             position: Position::of(state),
             times_set: state.times_set,
@@ -112,7 +116,6 @@ impl Report {
             refused_by_code: BTreeMap::new(),
             uncounted: state.fair_use.unlisted().cloned().collect(),
             repeated: 0,
-            notes: Vec::new(),
             zone_noted: Moment(0),
         }
     }
@@ -272,6 +275,27 @@ fn refusal_cells(record: &Record) -> Vec<String> {
         record.kind.name().to_owned(),
         details.refused_request.unwrap_or_default().object.to_string(),
     ]
+}
+
+/// Lists the period's adjustments. They are notes, because released verifiers check every figure against the reported
+/// totals. Their reasons are left out, because they may name people.
+fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
+    let mut all = adjustment::between(state, scope.from, scope.to);
+    let mut notes = Vec::new();
+    for one in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
+        let whose =
+            if one.target.pool.is_some() { format!("of pool {}", one.pool_name) } else { "outside pools".to_owned() };
+        notes.push(format!(
+            "An administrator has adjusted the usage {whose} on {} by {:+} bytes. The tables show it as reported.",
+            one.target.day, one.bytes
+        ));
+    }
+
+    let more = all.count();
+    if more > 0 {
+        notes.push(format!("{more} further adjustments are not listed."));
+    }
+    notes
 }
 
 /// Returns a note about an event that may have affected the period's numbers.

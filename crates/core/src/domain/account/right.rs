@@ -43,6 +43,7 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::Ticket(_)
         | Command::SetPolicy { .. }
         | Command::SetTime(_)
+        | Command::AdjustUsage(_)
         | Command::ChangeSchedule { .. } => Needs::Right(Right::ManageCluster),
         Command::TrustKey(_) | Command::DistrustKey { .. } => Needs::Right(Right::ManageTrust),
         Command::InstallLicense(_)

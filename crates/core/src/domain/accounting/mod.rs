@@ -1,15 +1,21 @@
-//! The daily figures that statements are made from, since rules version 8. No decision depends on them.
+//! The daily figures that statements are made from, since rules version 8. They affect no seat, quota or warning.
 
+pub mod adjustment;
+pub mod demand;
+pub mod lost;
 pub mod seats;
 pub mod volume;
 
 use std::sync::Arc;
 
-use seats::{OpenDay, SeatTime};
+use adjustment::{Adjustment, Target};
+use demand::{DayDemand, OpenDemand};
+use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
 use volume::Volume;
 
-use super::time::{Day, WrongDays};
+use super::name::Map;
+use super::time::{Day, Moment, WrongDays};
 
 /// Maximum number of days in an archive.
 pub const MAX_DAYS: u32 = 400;
@@ -23,8 +29,18 @@ pub struct Accounting {
     /// The volume of the days that are too old for [`Usage::days`](super::usage::day::Usage::days).
     pub volume: Archive<Volume>,
     pub seats: Archive<SeatTime>,
-    /// `None` before rules version 8.
-    open: Option<Arc<OpenDay>>,
+    /// Today's measurements for each [`Unit`]. `None` before the rules version that measures it.
+    open: [Option<Arc<OpenDay>>; 2],
+
+    // The rest is empty before rules version 9.
+    pub workers: Archive<SeatTime>,
+    pub demand: Archive<DayDemand>,
+    open_demand: Option<Arc<OpenDemand>>,
+    /// The days of which a part is missing.
+    lost: Archive<()>,
+    /// The time of a restore, until the day of its backup is closed.
+    restored_at: Option<Moment>,
+    adjustments: Map<Target, Arc<Adjustment>>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -33,20 +49,43 @@ pub(super) enum Part {
     Volume(Day, Arc<Volume>),
     Seats(Day, Arc<SeatTime>),
     Open(Arc<OpenDay>),
+    Workers(Day, Arc<SeatTime>),
+    OpenWorkers(Arc<OpenDay>),
+    Demand(Day, Arc<DayDemand>),
+    OpenDemand(Arc<OpenDemand>),
+    Lost(Day),
+    RestoredAt(Moment),
+    Adjustment(Arc<Adjustment>),
 }
 
 impl Accounting {
     pub(super) fn parts(&self) -> impl Iterator<Item = Part> + '_ {
-        let volume = self.volume.0.iter().map(|(day, volume)| Part::Volume(*day, Arc::clone(volume)));
-        let seats = self.seats.0.iter().map(|(day, time)| Part::Seats(*day, Arc::clone(time)));
-        volume.chain(seats).chain(self.open.clone().map(Part::Open))
+        let [open_seats, open_workers] = self.open.clone();
+        self.volume
+            .parts(Part::Volume)
+            .chain(self.seats.parts(Part::Seats))
+            .chain(open_seats.map(Part::Open))
+            .chain(self.workers.parts(Part::Workers))
+            .chain(open_workers.map(Part::OpenWorkers))
+            .chain(self.demand.parts(Part::Demand))
+            .chain(self.open_demand.clone().map(Part::OpenDemand))
+            .chain(self.lost.parts(|day, _| Part::Lost(day)))
+            .chain(self.restored_at.map(Part::RestoredAt))
+            .chain(self.adjustments.values().cloned().map(Part::Adjustment))
     }
 
     pub(super) fn load(&mut self, part: Part) {
         match part {
             Part::Volume(day, volume) => self.volume.insert(day, volume),
             Part::Seats(day, time) => self.seats.insert(day, time),
-            Part::Open(open) => self.open = Some(open),
+            Part::Open(open) => self.open[Unit::Seats as usize] = Some(open),
+            Part::Workers(day, time) => self.workers.insert(day, time),
+            Part::OpenWorkers(open) => self.open[Unit::Workers as usize] = Some(open),
+            Part::Demand(day, demand) => self.demand.insert(day, demand),
+            Part::OpenDemand(open) => self.open_demand = Some(open),
+            Part::Lost(day) => self.lost.insert(day, Arc::default()),
+            Part::RestoredAt(at) => self.restored_at = Some(at),
+            Part::Adjustment(adjustment) => _ = self.adjustments.insert(adjustment.target.clone(), adjustment),
         }
     }
 
@@ -54,6 +93,10 @@ impl Accounting {
     pub(super) fn redate(&mut self, wrong: WrongDays) {
         self.volume.redate(wrong);
         self.seats.redate(wrong);
+        self.workers.redate(wrong);
+        self.demand.redate(wrong);
+        self.lost.redate(wrong);
+        adjustment::redate(self, wrong);
     }
 }
 
@@ -72,6 +115,10 @@ impl<T> Archive<T> {
     pub fn on(&self, day: Day) -> impl Iterator<Item = &Arc<T>> {
         let later = &self.0[self.0.partition_point(|(other, _)| *other < day)..];
         later.iter().take_while(move |(other, _)| *other == day).map(|(_, entry)| entry)
+    }
+
+    fn parts(&self, part: fn(Day, Arc<T>) -> Part) -> impl Iterator<Item = Part> {
+        self.0.iter().map(move |(day, entry)| part(*day, Arc::clone(entry)))
     }
 
     fn insert(&mut self, day: Day, entry: Arc<T>) {

@@ -12,7 +12,6 @@ use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::seat::Session;
 use crate::domain::seat::event::SeatEvent;
-use crate::domain::seat::weight::Weight;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Moment};
 
@@ -20,7 +19,33 @@ use crate::domain::time::{Calendar, Moment};
 /// recorded under an empty user name.
 pub const MAX_HOLDERS_PER_DAY: usize = 100_000;
 
-/// The seat time of one day.
+/// What the time of a session is multiplied by.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    Seats,
+    /// Measured since rules version 9.
+    Workers,
+}
+
+impl Unit {
+    const ALL: [Unit; 2] = [Unit::Seats, Unit::Workers];
+
+    fn of(self, state: &State, session: &Session) -> u64 {
+        match self {
+            Unit::Seats => state.seats.evidence.weight_of(session.id).seats(),
+            Unit::Workers => session.workers,
+        }
+    }
+
+    fn of_new(self, state: &State, session: &Session) -> u64 {
+        match self {
+            Unit::Seats => state.seats.evidence.weight_of_new(session).seats(),
+            Unit::Workers => session.workers,
+        }
+    }
+}
+
+/// The seat time or worker time of one day.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatTime {
     /// The length of the time that was measured.
@@ -68,16 +93,13 @@ pub(in crate::domain) struct OpenDay {
 }
 
 impl OpenDay {
-    fn new(state: &State, since: Moment) -> OpenDay {
+    fn new(state: &State, unit: Unit, since: Moment) -> OpenDay {
         let mut open = OpenDay { since, ..OpenDay::default() };
-        for (seat_type, tally) in state.seats.tallies.iter().filter(|(_, tally)| tally.held > 0) {
-            open.held.insert(seat_type.clone(), (tally.held, since));
-        }
-        for (id, evidence) in &state.seats.evidence.sessions {
-            open.change(&state.seats.sessions[id].seat_type, since, signed(evidence.weight) - 1);
+        for session in state.seats.sessions.values() {
+            open.change(&session.seat_type, since, signed(unit.of(state, session)));
         }
         for session in expired_by(state, since) {
-            open.change(&session.seat_type, since, -signed(state.seats.evidence.weight_of(session.id)));
+            open.change(&session.seat_type, since, -signed(unit.of(state, session)));
             open.expired.insert(session.id);
         }
         open
@@ -88,18 +110,18 @@ impl OpenDay {
     fn change(&mut self, seat_type: &Name, at: Moment, by: i64) -> Moment {
         let (held, since) = self.held.entry(seat_type.clone()).or_insert((0, self.since));
         if *held > 0 && at > *since {
-            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at, Weight::ONE);
+            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at, 1);
         }
         *held = held.saturating_add_signed(by);
         *since = at.max(*since);
         *since
     }
 
-    fn stop(&mut self, state: &State, session: &Session, at: Moment) {
+    fn stop(&mut self, state: &State, unit: Unit, session: &Session, at: Moment) {
         if self.expired.contains(&session.id) {
             return;
         }
-        let weight = state.seats.evidence.weight_of(session.id);
+        let weight = unit.of(state, session);
         let at = self.change(&session.seat_type, at, -signed(weight));
         let mut key = (session.seat_type.clone(), session.user.clone());
         if self.users.len() >= MAX_HOLDERS_PER_DAY && !self.users.contains_key(&key) {
@@ -109,10 +131,10 @@ impl OpenDay {
     }
 
     /// Returns the day's seat time up to `end`.
-    fn finish(mut self, state: &State, end: Moment) -> SeatTime {
+    fn finish(mut self, state: &State, unit: Unit, end: Moment) -> SeatTime {
         // After an outage, the day is closed before the ends of its sessions are recorded.
         for session in expired_by(state, end) {
-            self.stop(state, session, session.ends);
+            self.stop(state, unit, session, session.ends);
             self.expired.insert(session.id);
         }
         for seat_type in self.held.clone().keys() {
@@ -121,7 +143,7 @@ impl OpenDay {
         let mut users: BTreeMap<(&Name, &Name), u64> =
             self.users.iter().map(|(key, ms)| ((&key.0, &key.1), *ms)).collect();
         for session in state.seats.sessions.values().filter(|session| !self.expired.contains(&session.id)) {
-            let weight = state.seats.evidence.weight_of(session.id);
+            let weight = unit.of(state, session);
             add(
                 users.entry((&session.seat_type, &session.user)).or_default(),
                 session.since.max(self.since),
@@ -150,12 +172,12 @@ impl OpenDay {
     }
 }
 
-fn add(sum: &mut u64, from: Moment, to: Moment, weight: Weight) {
-    *sum = sum.saturating_add(to.0.saturating_sub(from.0).saturating_mul(weight.seats()));
+fn add(sum: &mut u64, from: Moment, to: Moment, weight: u64) {
+    *sum = sum.saturating_add(to.0.saturating_sub(from.0).saturating_mul(weight));
 }
 
-fn signed(weight: Weight) -> i64 {
-    i64::try_from(weight.seats()).unwrap_or(i64::MAX)
+fn signed(weight: u64) -> i64 {
+    i64::try_from(weight).unwrap_or(i64::MAX)
 }
 
 fn groups_of(state: &State, user: &Name) -> Vec<Name> {
@@ -168,45 +190,46 @@ fn expired_by(state: &State, at: Moment) -> impl Iterator<Item = &Arc<Session>> 
     due.filter_map(|(_, id)| state.seats.sessions.get(id)).filter(|session| !session.is_alive(state))
 }
 
-/// Returns the seat time of the current day so far, or `None` before rules version 8.
+/// Returns the time of the current day so far, or `None` if the unit is not measured yet.
 #[must_use]
-pub fn today(state: &State) -> Option<SeatTime> {
-    let open = OpenDay::clone(state.accounting.open.as_ref()?);
-    Some(open.finish(state, state.now.min(state.calendar.ends)))
+pub fn today(state: &State, unit: Unit) -> Option<SeatTime> {
+    let open = OpenDay::clone(state.accounting.open[unit as usize].as_ref()?);
+    Some(open.finish(state, unit, state.now.min(state.calendar.ends)))
 }
 
-/// Starts measuring when rules version 8 is adopted.
-pub(in crate::domain) fn adopt(state: &mut State) {
-    let open = OpenDay { is_partial: state.seats.last > 0, ..OpenDay::new(state, state.now) };
-    state.accounting.open = Some(Arc::new(open));
+/// Starts measuring a unit.
+pub(in crate::domain) fn adopt(state: &mut State, unit: Unit) {
+    let open = OpenDay { is_partial: state.seats.last > 0, ..OpenDay::new(state, unit, state.now) };
+    state.accounting.open[unit as usize] = Some(Arc::new(open));
 }
 
 /// Measures the effect of an event. Must be called before the event is applied to the seats.
 pub(in crate::domain) fn measure(state: &mut State, event: &SeatEvent) {
-    let Some(mut open) = state.accounting.open.take() else { return };
-    if let SeatEvent::Taken { session, .. } = event {
-        Arc::make_mut(&mut open).change(
-            &session.seat_type,
-            state.now,
-            signed(state.seats.evidence.weight_of_new(session)),
-        );
-    } else if let SeatEvent::Ended { ids, .. } = event {
-        for session in ids.iter().filter_map(|id| state.seats.sessions.get(id)) {
-            Arc::make_mut(&mut open).stop(
-                state,
-                session,
-                if session.is_alive(state) { state.now } else { session.ends },
-            );
+    for unit in Unit::ALL {
+        let Some(mut open) = state.accounting.open[unit as usize].take() else { continue };
+
+        if let SeatEvent::Taken { session, .. } = event {
+            let weight = unit.of_new(state, session);
+            if weight > 0 {
+                Arc::make_mut(&mut open).change(&session.seat_type, state.now, signed(weight));
+            }
+        } else if let SeatEvent::Ended { ids, .. } = event {
+            let sessions = ids.iter().filter_map(|id| state.seats.sessions.get(id));
+            for session in sessions.filter(|session| unit.of(state, session) > 0) {
+                let at = if session.is_alive(state) { state.now } else { session.ends };
+                Arc::make_mut(&mut open).stop(state, unit, session, at);
+            }
         }
+
+        state.accounting.open[unit as usize] = Some(open);
     }
-    state.accounting.open = Some(open);
 }
 
 /// Remembers the groups of a user who is about to be deleted.
 pub(in crate::domain) fn keep_groups(state: &mut State, user: &Name) {
     let groups = groups_of(state, user);
-    if let Some(open) = &mut state.accounting.open {
-        Arc::make_mut(open).former_groups.insert(user.clone(), groups);
+    for open in state.accounting.open.iter_mut().flatten() {
+        Arc::make_mut(open).former_groups.insert(user.clone(), groups.clone());
     }
 }
 
@@ -221,14 +244,21 @@ pub(in crate::domain) fn close_day(state: &mut State, next: &Calendar) {
 
 /// Archives the seat time that has been measured today. Must be followed by [`restart`].
 pub(in crate::domain) fn archive(state: &mut State) {
-    if let Some(time) = today(state) {
+    if let Some(time) = today(state, Unit::Seats) {
         state.accounting.seats.push(state.calendar.today, time, SeatTime::rows);
+    }
+    if let Some(mut time) = today(state, Unit::Workers) {
+        // Nothing reads the levels of workers, and there can be thousands.
+        time.types.values_mut().for_each(|time| time.levels = Vec::new());
+        state.accounting.workers.push(state.calendar.today, time, SeatTime::rows);
     }
 }
 
 /// Discards the current measurements and starts new ones at `since`.
 pub(in crate::domain) fn restart(state: &mut State, since: Moment) {
-    if state.accounting.open.is_some() {
-        state.accounting.open = Some(Arc::new(OpenDay::new(state, since)));
+    for unit in Unit::ALL {
+        if state.accounting.open[unit as usize].is_some() {
+            state.accounting.open[unit as usize] = Some(Arc::new(OpenDay::new(state, unit, since)));
+        }
     }
 }

@@ -8,8 +8,9 @@ use crate::domain::pool::PoolUid;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::domain::usage::day;
 
-/// The volume of one day. Unused pools and stacks are omitted.
+/// The volume of one day. Pools and stacks are sorted, and unused ones are omitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
     pub unpooled_bytes: u64,
@@ -35,6 +36,78 @@ impl From<&DayTotals> for Volume {
         let stacks = totals.stacks.iter().map(|(stack, used)| (stack.clone(), *used)).collect();
         Volume { unpooled_bytes: totals.unpooled_bytes, pools, stacks }
     }
+}
+
+impl Volume {
+    /// Returns the bytes of a pool, or of the slaves that were in no pool.
+    #[must_use]
+    pub fn bytes_of(&self, pool: Option<PoolUid>) -> u64 {
+        let Some(pool) = pool else { return self.unpooled_bytes };
+        self.pools.binary_search_by_key(&pool, |used| used.pool).map_or(0, |at| self.pools[at].bytes)
+    }
+
+    /// Returns the total of the day.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.pools.iter().map(|used| used.bytes).fold(self.unpooled_bytes, u64::saturating_add)
+    }
+
+    pub(super) fn pool_mut(&mut self, pool: PoolUid) -> &mut PoolVolume {
+        let at = self.pools.partition_point(|used| used.pool < pool);
+        if self.pools.get(at).is_none_or(|used| used.pool != pool) {
+            self.pools.insert(at, PoolVolume { pool, bytes: 0, is_over: false });
+        }
+        &mut self.pools[at]
+    }
+
+    /// `quota_bytes` is used only if the stack has no entry yet.
+    pub(super) fn stack_mut(&mut self, stack: &Name, quota_bytes: u64) -> &mut DayUse {
+        let at = self.stacks.partition_point(|(id, _)| id < stack);
+        if self.stacks.get(at).is_none_or(|(id, _)| id != stack) {
+            self.stacks.insert(at, (stack.clone(), DayUse { used_bytes: 0, quota_bytes }));
+        }
+        &mut self.stacks[at].1
+    }
+
+    fn plus(mut self, other: Volume) -> Volume {
+        self.unpooled_bytes = self.unpooled_bytes.saturating_add(other.unpooled_bytes);
+        for used in other.pools {
+            let sum = self.pool_mut(used.pool);
+            sum.bytes = sum.bytes.saturating_add(used.bytes);
+            sum.is_over |= used.is_over;
+        }
+        for (stack, used) in other.stacks {
+            let sum = self.stack_mut(&stack, used.quota_bytes);
+            sum.used_bytes = sum.used_bytes.saturating_add(used.used_bytes);
+        }
+        self
+    }
+}
+
+/// Returns the oldest day whose volume is retained or archived.
+#[must_use]
+pub fn first_day(state: &State) -> Day {
+    let oldest = [state.accounting.volume.first(), state.usage.days.get_min().map(|(day, _)| *day)];
+    oldest.into_iter().flatten().fold(state.calendar.today, Day::min)
+}
+
+/// Returns true if a day is kept, and the cluster ran on it or has received a late report for it.
+#[must_use]
+pub fn exists(state: &State, day: Day) -> bool {
+    day == state.calendar.today
+        || state.usage.days.contains_key(&day)
+        || state.accounting.volume.on(day).next().is_some()
+}
+
+/// Returns the reported volume of a day, if it [`exists`].
+#[must_use]
+pub fn on(state: &State, day: Day) -> Option<Volume> {
+    let recent = if day == state.calendar.today {
+        Some(Volume::from(&day::totals(state)))
+    } else {
+        state.usage.days.get(&day).map(Volume::from)
+    };
+    state.accounting.volume.on(day).map(|volume| Volume::clone(volume)).chain(recent).reduce(Volume::plus)
 }
 
 /// Archives the totals of a day whose retention period has ended.

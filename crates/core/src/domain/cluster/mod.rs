@@ -150,7 +150,11 @@ pub(super) fn upgraded(state: &mut State, rules: u32) {
         history::carry_over(state);
     }
     if rules.keeps_accounting() && !before.keeps_accounting() {
-        accounting::seats::adopt(state);
+        accounting::seats::adopt(state, accounting::seats::Unit::Seats);
+    }
+    if rules.records_demand() && !before.records_demand() {
+        accounting::seats::adopt(state, accounting::seats::Unit::Workers);
+        accounting::demand::adopt(state);
     }
     if rules.has_covers() && !before.has_covers() {
         cover::adopt(state);

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::node::{self, NodeAddress};
 use crate::domain::account;
+use crate::domain::accounting::lost;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_name};
 use crate::domain::refusal::Refusal;
@@ -63,6 +64,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
         ancestors.remove(MAX_ANCESTORS - 1);
     }
     Arc::make_mut(&mut state.backups).running = None;
+    lost::restored(state, *now);
 
     let tickets: Vec<u64> = state.nodes.tickets.keys().copied().collect();
     node::tickets_ended(state, &tickets);

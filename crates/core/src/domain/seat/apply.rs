@@ -21,6 +21,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     if let SeatEvent::Ended { ids, .. } = event {
         job::sessions_gone(state, ids);
         cover::sessions_ending(state, ids);
+        accounting::demand::sessions_ending(state, ids);
         ids.iter().for_each(|id| state.accounts.derived.seat_ended(*id));
     }
     proofs::remember(state, event);
@@ -85,6 +86,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         fold(seats, event, now, today);
     }
     cover::session_changed(state, event);
+    accounting::demand::seats_changed(state, event);
 }
 
 fn put_token(state: &mut State, session: &Session, version: u32, hash: Option<Hash>) {

@@ -163,6 +163,14 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
     counter_of(refusal).map(|(seat_type, _)| seat_type)
 }
 
+/// Returns the seat type for which a refusal is a [true denial](SeatDay::true_denials), if any.
+pub(in crate::domain) fn denied_type(refusal: &Refusal) -> Option<&Name> {
+    let (seat_type, counter) = counter_of(refusal)?;
+    let mut day = SeatDay::default();
+    *counter(&mut day) = 1;
+    (day.true_denials() > 0).then_some(seat_type)
+}
+
 /// Counts refusals if they are for checkouts. This is done separately because a refusal has no events.
 pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, count: u64) {
     if kind != CommandKind::TakeSeat

@@ -45,6 +45,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::CountRefusals => {
             "After an account has had many refusals in one day, further ones are counted but not audited individually."
         }
+        Kind::AdjustUsage => "An adjustment requires the `manage_cluster` right, and cannot make usage negative.",
         Kind::OpenGate => "Opening a gate requires the `edit_pools` right, and overrides all thresholds.",
         Kind::ChangeGate | Kind::CheckInAgent => "A pool's gate has the strictest state that any agent enforces.",
         Kind::ForgetAgents => "Removing an agent requires the `edit_pools` right.",

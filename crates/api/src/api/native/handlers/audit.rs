@@ -10,7 +10,7 @@ use quartermaster_replica::identity::Signer;
 use quartermaster_replica::{Page, Replica, Unavailable};
 use tokio::sync::mpsc;
 
-use super::{Call, Result, date};
+use super::{Call, Result, period};
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema;
 use crate::api::response::Response;
@@ -100,8 +100,9 @@ async fn send(
 fn scope(call: &Call) -> Result<Scope> {
     let bad = |name, what: String| ApiError::from(BadRequest::BadQuery { name, what });
     let today = call.view().state.calendar.today;
-    let to = date(call, "to")?.unwrap_or(today).min(today);
-    let from = date(call, "from")?.unwrap_or(to.back(YEAR));
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today).min(today);
+    let from = from.unwrap_or(to.back(YEAR));
     if from > to {
         return Err(bad("from", format!("{from} is after the report's last day, {to}")));
     }

@@ -1,6 +1,7 @@
 //! Handlers for usage history: by hour, or by license day and pool, stack, slave, sourcetype, host, source or index.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::event::DayTotals;
@@ -13,12 +14,11 @@ use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
 use quartermaster_core::projection::hours::HOURS;
 use quartermaster_core::projection::select::smallest;
 use quartermaster_core::projection::statement::Period;
-use quartermaster_core::projection::usage::totals_on;
-use quartermaster_core::projection::{top, totals};
+use quartermaster_core::projection::{day_state, top, totals};
 
-use super::{Call, Result, date, missing, owned, slave};
+use super::{Call, Result, date, missing, owned, period, slave};
 use crate::api::error::{ApiError, BadRequest};
-use crate::api::native::schema;
+use crate::api::native::schema::{self, DayState};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
@@ -42,12 +42,18 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
         By::Slave => known_as(breakdown.state, name),
         By::Pool | By::Dimension(_) => name.into(),
     });
+
+    let kept_from = breakdown.kept_from();
+    let state_of = |day| if day < kept_from { DayState::Unknown } else { day_state::of_volume(breakdown.state, day) };
+    let days =
+        (from.0..=to.0).map(Day).filter_map(|day| one(call, breakdown, (day, state_of(day)), name.as_deref(), limit));
     Ok(Response::ok(&schema::UsageHistory {
         from: from.into(),
         to: to.into(),
         by: breakdown.by.name().into(),
-        kept_from: Some(breakdown.kept_from().into()),
-        days: (from.0..=to.0).filter_map(|day| one(call, breakdown, Day(day), name.as_deref(), limit)).collect(),
+        kept_from: Some(kept_from.into()),
+        days: days.collect(),
+        states: period::states(breakdown.state, Period { from, to }, state_of),
     }))
 }
 
@@ -71,8 +77,9 @@ pub(in crate::api::native) fn totals(call: &Call) -> Result {
 /// Parses the `from` and `to` parameters, which default to the last week.
 fn period(call: &Call) -> Result<Period> {
     let today = call.view().state.calendar.today;
-    let to = date(call, "to")?.unwrap_or(today).min(today);
-    let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today).min(today);
+    let from = from.unwrap_or(to.back(WEEK - 1));
     if from > to || to.0 - from.0 >= MAX_DAYS {
         return Err(bad("from", "must be between 0 and 400 days before `to`"));
     }
@@ -110,7 +117,7 @@ pub(in crate::api::native) fn changes(call: &Call) -> Result {
 pub(in crate::api::native) fn top(call: &Call) -> Result {
     let (day, pools) = (day(call, 0)?, pools(call)?);
     let breakdown = breakdown(call, pools.as_deref())?;
-    let totals = totals_on(breakdown.state, day).unwrap_or_default();
+    let totals = breakdown.totals(day).unwrap_or_default();
     let (bytes, (quota_bytes, over)) = (breakdown.bytes(&totals), quota(call, breakdown, &totals).unzip());
     let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
         label: label(breakdown, &row.name),
@@ -200,11 +207,19 @@ fn bad(name: &'static str, what: &str) -> ApiError {
     BadRequest::BadQuery { name, what: what.to_owned() }.into()
 }
 
-fn one(call: &Call, breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> Option<schema::UsageDay> {
-    let totals = totals_on(breakdown.state, day)?;
+fn one(
+    call: &Call,
+    breakdown: Breakdown<'_>,
+    (day, state): (Day, DayState),
+    name: Option<&str>,
+    limit: usize,
+) -> Option<schema::UsageDay> {
+    let totals = breakdown.totals(day)?;
     let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
     let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
-    Some(schema::UsageDay {
+    let mut usage = schema::UsageDay {
+        state: Some(state),
+        reported_bytes: None,
         day: day.into(),
         closed: day < breakdown.state.calendar.today,
         bytes: breakdown.bytes(&totals),
@@ -213,7 +228,38 @@ fn one(call: &Call, breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limi
         unpooled_bytes: if breakdown.pools.is_some() { 0 } else { totals.unpooled_bytes },
         reports: if call.caller().may(Right::View) { totals.reports } else { 0 },
         rows: smallest(rows, limit).into_iter().map(|found| row(breakdown, found)).collect(),
-    })
+    };
+    if breakdown.is_adjusted(day) {
+        add_reported(breakdown, day, &mut usage);
+    }
+    Some(usage)
+}
+
+/// Adds the reported bytes where they differ. Whether a quota was exceeded still depends on them.
+fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay) {
+    let totals = breakdown.reported_totals(day).unwrap_or_default();
+    usage.reported_bytes = Some(breakdown.bytes(&totals)).filter(|bytes| *bytes != usage.bytes);
+
+    // Two pools of a day can have the same name, so rows are paired by their position.
+    let adjusted = breakdown.totals(day).unwrap_or_default();
+    let mut padded = totals.clone();
+    adjusted.pools.keys().for_each(|pool| _ = padded.pools.entry(*pool).or_default());
+    adjusted.stacks.keys().for_each(|stack| _ = padded.stacks.entry(stack.clone()).or_default());
+    let keys = breakdown.rows(day, &adjusted).map(|row| (row.name.into_owned(), row.used_bytes.0));
+    let reported: BTreeMap<_, u64> = keys.zip(breakdown.rows(day, &padded).map(|row| row.used_bytes.0)).collect();
+
+    for row in &mut usage.rows {
+        let bytes = reported[&(row.name.clone(), row.used_bytes)];
+        if bytes == row.used_bytes {
+            continue;
+        }
+        // A quota is recorded only along with usage.
+        if bytes == 0 {
+            row.quota_bytes = None;
+        }
+        row.reported_bytes = Some(bytes);
+        row.over = row.quota_bytes.map(|quota| bytes > quota);
+    }
 }
 
 fn row(
@@ -221,5 +267,12 @@ fn row(
     Row { used_bytes: Reverse(used_bytes), name, quota_bytes }: Row<'_>,
 ) -> schema::UsageRow {
     let over = quota_bytes.map(|quota| used_bytes > quota);
-    schema::UsageRow { label: label(breakdown, &name), name: name.into_owned(), used_bytes, quota_bytes, over }
+    schema::UsageRow {
+        label: label(breakdown, &name),
+        name: name.into_owned(),
+        used_bytes,
+        quota_bytes,
+        over,
+        reported_bytes: None,
+    }
 }

@@ -1,6 +1,7 @@
 //! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into responses.
 
 pub(super) mod account;
+pub(super) mod adjustment;
 pub(super) mod agent;
 pub(super) mod attention;
 pub(super) mod audit;

@@ -1,55 +1,66 @@
-//! The period of a statement or of the renewal view, and how much of it the cluster has data for.
+//! The period of a request, and how much of it the cluster has data for.
 
-use chrono::{Datelike as _, Months, NaiveDate};
+use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::day_state;
 use quartermaster_core::projection::statement::{Period, SeatDays};
 
 use super::{Call, Result, date};
 use crate::api::error::{ApiError, BadRequest};
-use crate::api::native::schema::{Date, PeriodCoverage, PeriodPreset};
+use crate::api::native::schema::{Date, DayRange, DayState, PeriodCoverage, PeriodPreset};
 
 pub(super) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
     BadRequest::BadQuery { name, what: what.into() }.into()
 }
 
-/// Returns the period that a request selects with `period`, or with `from` and `to`.
+/// Returns the first and the last day that a request selects with `period`, or with `from` and `to`.
+pub(super) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>)> {
+    let dates = (date(call, "from")?, date(call, "to")?);
+    let Some(word) = call.head.param("period") else { return Ok(dates) };
+    if dates != (None, None) {
+        return Err(bad("period", "cannot be combined with `from` or `to`"));
+    }
+
+    let Period { from, to } = of_preset(word.into(), call.view().state.calendar.today)?;
+    Ok((Some(from), Some(to)))
+}
+
+/// Returns the period of a request that must name its first day, unless it uses the default.
 pub(super) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
     let today = call.view().state.calendar.today;
-    match (call.head.param("period"), date(call, "from")?, date(call, "to")?) {
-        (word, None, None) => of_preset(word.map_or(default, PeriodPreset::from), today)
-            .ok_or_else(|| bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
-        (Some(_), ..) => Err(bad("period", "cannot be combined with `from` or `to`")),
-        (None, None, Some(_)) => Err(bad("from", "is required if `to` is given")),
-        (None, Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
-        (None, Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
-        (None, Some(from), to) => Ok(Period { from, to: to.unwrap_or(today) }),
+    match bounds(call)? {
+        (None, None) => of_preset(default, today),
+        (None, Some(_)) => Err(bad("from", "is required if `to` is given")),
+        (Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
+        (Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
+        (Some(from), to) => Ok(Period { from, to: to.unwrap_or(today) }),
     }
 }
 
-fn of_preset(preset: PeriodPreset, today: Day) -> Option<Period> {
-    let date = Date::from(today).0;
-    let day = |date: NaiveDate| u32::try_from(date.to_epoch_days()).ok().map(Day);
-    let start = |months: u32| date.with_day(1)?.with_month0(date.month0() / months * months);
-    let current = |months| Some(Period { from: day(start(months)?)?, to: today });
-    let previous = |months| {
-        let from = day(start(months)?.checked_sub_months(Months::new(months))?)?;
-        Some(Period { from, to: day(start(months)?)?.back(1) })
-    };
-    let last = |days| Some(Period { from: today.back(days), to: today.back(1) });
-    match preset {
-        PeriodPreset::LastMonth => previous(1),
-        PeriodPreset::ThisMonth => current(1),
-        PeriodPreset::LastQuarter => previous(3),
-        PeriodPreset::ThisQuarter => current(3),
-        PeriodPreset::LastYear => previous(12),
-        PeriodPreset::ThisYear => current(12),
-        PeriodPreset::Last30Days => last(30),
-        PeriodPreset::Last90Days => last(90),
-        PeriodPreset::Last365Days => last(365),
-        PeriodPreset::Other => None,
+fn of_preset(preset: PeriodPreset, today: Day) -> Result<Period> {
+    match preset.days(today.into()) {
+        Some((from, to)) => Ok(Period { from: day_of(from), to: day_of(to) }),
+        None => Err(bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
     }
+}
+
+/// Dates before 1970 become the first possible day.
+pub(super) fn day_of(date: Date) -> Day {
+    Day(u32::try_from(date.0.to_epoch_days()).unwrap_or(0))
+}
+
+/// Returns the states of a period's days up to today.
+pub(super) fn states(state: &State, period: Period, state_of: impl Fn(Day) -> DayState) -> Vec<DayRange> {
+    let days: Vec<_> =
+        (period.from.0..=period.to.min(state.calendar.today).0).map(|day| (Day(day), state_of(Day(day)))).collect();
+    let range = |days: &[(Day, DayState)]| DayRange {
+        from: days[0].0.into(),
+        to: days[days.len() - 1].0.into(),
+        state: days[0].1,
+    };
+    days.chunk_by(|one, next| one.1 == next.1).map(range).collect()
 }
 
 pub(super) fn count(items: usize) -> u32 {
@@ -70,43 +81,55 @@ impl<'a> Gaps<'a> {
         Gaps { state, period, notes: open.into_iter().collect() }
     }
 
-    pub(super) fn of_volume(&mut self) -> PeriodCoverage {
-        self.coverage("Volume", &self.period.volume_days(self.state).collect::<Vec<_>>())
+    /// `kept_from` is the first day for which the volume is kept in the grouping that is asked for.
+    pub(super) fn of_volume(&mut self, kept_from: Day) -> PeriodCoverage {
+        let state = self.state;
+        let days: Vec<Day> = self.period.volume_days(state).filter(|day| *day >= kept_from).collect();
+        self.coverage("Volume", &days, |day| day_state::of_volume(state, day))
     }
 
-    pub(super) fn of_seats(&mut self, measured: &SeatDays) -> PeriodCoverage {
-        let days = measured.days();
-        let mut coverage = self.coverage("Seat time", &days);
-        if !self.state.rules.keeps_accounting() {
+    pub(super) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
+        let state = self.state;
+        let (what, is_measured, rules) = match unit {
+            Unit::Seats => ("Seat time", state.rules.keeps_accounting(), 8),
+            Unit::Workers => ("Worker time", state.rules.records_demand(), 9),
+        };
+
+        let partial = measured.partial_day();
+        let coverage =
+            self.coverage(what, &measured.days(), |day| day_state::of_measured(state, day, Some(day) != partial));
+        if !is_measured {
             let how = "Run `quartermaster cluster upgrade`.";
-            self.notes.push(format!("Seat time is only measured once the cluster has adopted rules version 8. {how}"));
-        }
-        if let Some(day) = measured.partial_day() {
-            coverage.complete = false;
-            self.notes.push(format!("Seat time has only been measured since the cluster was upgraded on {day}."));
-        }
-        let missed = days.first().map_or(0, |first| self.length_from(*first) - coverage.days);
-        if missed > 0 {
-            self.notes.push(format!("The cluster was not running on {missed} of the days, which have no seat time."));
+            self.notes
+                .push(format!("{what} is only measured once the cluster has adopted rules version {rules}. {how}"));
         }
         coverage
     }
 
-    /// Returns the number of days from `first` to the end of the period, or to today if that is earlier.
-    fn length_from(&self, first: Day) -> u32 {
-        self.period.to.min(self.state.calendar.today).0 - first.0 + 1
-    }
+    /// `days` are those with any data, and `state_of` is asked only about them.
+    fn coverage(&mut self, what: &str, days: &[Day], state_of: impl Fn(Day) -> DayState) -> PeriodCoverage {
+        let Gaps { state, period, .. } = *self;
+        let state_of = |day| if days.binary_search(&day).is_ok() { state_of(day) } else { DayState::Unknown };
+        let covered = count(days.len());
 
-    fn coverage(&mut self, what: &str, days: &[Day]) -> PeriodCoverage {
-        let (length, covered) = (self.length_from(self.period.from), count(days.len()));
-        match days.first() {
-            None => self.notes.push(format!("{what} is not available for this period.")),
-            Some(first) if *first > self.period.from => {
+        if let Some(&first) = days.first() {
+            if first > period.from {
+                let length = period.length(state);
                 self.notes.push(format!("{what} is only available from {first}, for {covered} of {length} days."));
             }
-            Some(_) => {}
+            let unknown = DayState::Unknown.days_in(&states(state, Period { from: first, ..period }, state_of));
+            if !unknown.is_empty() {
+                self.notes.push(format!(
+                    "{what} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."
+                ));
+            }
+        } else {
+            self.notes.push(format!("{what} is not available for this period."));
         }
-        let complete = covered == length && self.period.to < self.state.calendar.today;
-        PeriodCoverage { from: days.first().map(|day| (*day).into()), days: covered, complete }
+
+        let states = states(state, period, state_of);
+        let complete = period.to < state.calendar.today && states.iter().all(|range| range.state != DayState::Unknown);
+        let is_final = states.iter().all(|range| range.state == DayState::Final);
+        PeriodCoverage { from: days.first().map(|day| (*day).into()), days: covered, complete, is_final, states }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
+use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::name::{Name, SlaveId};
@@ -163,6 +164,7 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
 
 fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
     let pool = view.pool;
+    let change = adjustment::sum(state, state.calendar.today, Some(pool.uid));
     schema::Pool {
         name: pool.name.to_string(),
         stack: pool.stack.to_string(),
@@ -170,6 +172,7 @@ fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
         quota_bytes: view.quota_bytes,
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
+        adjusted_bytes: (change != 0).then(|| view.used_bytes.saturating_add_signed(change)),
         state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
         gate: state.rules.has_gates().then(|| gate::view(state, pool)),
         slaves: pool.members.written(),

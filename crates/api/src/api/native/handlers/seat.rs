@@ -11,12 +11,13 @@ use quartermaster_core::domain::seat::{SeatCommand, proofs};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::day_state;
 use quartermaster_core::projection::seats::{self, TypeView};
 use quartermaster_core::projection::statement::Period;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, missing, seat_binding, session};
+use super::{Call, Result, bad_body, missing, period, seat_binding, session};
 use crate::api::condition::etag;
 use crate::api::native::journal_view::seat::rules;
 use crate::api::native::schema;
@@ -164,10 +165,11 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     may_see(call)?;
     let state = &call.view().state;
     let today = state.calendar.today;
-    let to = date(call, "to")?.unwrap_or(today);
-    let from = date(call, "from")?.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today);
+    let from = from.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
     let items: Vec<schema::SeatDay> = seats::days(state, &name.into(), Period { from, to })
-        .map(|(day, stats)| seat_day(day, &stats, state.seats.bindings.is_external(name)))
+        .map(|(day, stats)| seat_day(state, day, &stats, state.seats.bindings.is_external(name)))
         .collect();
     if items.is_empty() {
         known(state, name)?;
@@ -175,9 +177,10 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     Ok(list::whole(items))
 }
 
-fn seat_day(day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
+fn seat_day(state: &State, day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
     schema::SeatDay {
         day: day.into(),
+        state: Some(day_state::of_measured(state, day, true)),
         count: stats.count,
         peak_used: stats.peak_held,
         peak_seats: is_bound.then_some(stats.peak_workers),

@@ -4,6 +4,7 @@ use hyper::StatusCode;
 
 use super::period::bad;
 use super::{Call, Result};
+use crate::api::native::schema::{DayState, PeriodCoverage};
 use crate::api::response::Response;
 use crate::csv;
 
@@ -32,6 +33,17 @@ pub(super) fn value(column: &'static str, value: impl ToString) -> Cell {
 /// Like [`value`], but leaves the cell empty for `None`.
 pub(super) fn maybe(column: &'static str, value: Option<impl ToString>) -> Cell {
     (column, value.map(|value| value.to_string()).unwrap_or_default())
+}
+
+/// Returns the cells that say how far a row can be relied on.
+pub(super) fn coverage(coverage: Option<&PeriodCoverage>) -> Vec<Cell> {
+    let Some(coverage) = coverage else { return Vec::new() };
+    vec![
+        value("complete", coverage.complete),
+        value("final", coverage.is_final),
+        text("provisional_days", &DayState::Provisional.days_in(&coverage.states)),
+        text("unknown_days", &DayState::Unknown.days_in(&coverage.states)),
+    ]
 }
 
 /// Formats parts per million as an exact percentage.

@@ -17,12 +17,14 @@ use quartermaster_core::domain::source::{
 use quartermaster_core::domain::source_verdict::Verdict;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
+use quartermaster_core::projection::demand::Records;
 use quartermaster_core::projection::source_sharing::{Held, copies};
 use quartermaster_core::projection::sources::{current, expiries, meter_named, state_of};
+use quartermaster_core::projection::statement::Period;
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, date, done, missing, seat_binding, source_survey, source_verdict};
+use super::{Call, Result, bad_body, done, missing, period, seat_binding, source_survey, source_verdict};
 use crate::api::native::schema::{self, SourceKind, SourceProblem};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
@@ -171,8 +173,14 @@ fn named(call: &Call) -> Result<&Source> {
 
 pub(in crate::api::native) fn days(call: &Call) -> Result {
     let source = named(call)?;
-    let from = date(call, "from")?.unwrap_or(call.view().state.calendar.today.back(DEFAULT_DAYS - 1));
-    let (wanted, mut rows) = (from..=date(call, "to")?.unwrap_or(Day(u32::MAX)), Vec::new());
+    let state = &call.view().state;
+    let (from, to) = period::bounds(call)?;
+    let from = from.unwrap_or(state.calendar.today.back(DEFAULT_DAYS - 1));
+    let to = to.unwrap_or(Day(u32::MAX));
+    let wanted = from..=to;
+    let records = Records::new(state, Period { from, to });
+
+    let mut rows = Vec::new();
     for (name, series) in &source.series {
         if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {
             continue;
@@ -182,6 +190,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
             day: one.day.into(),
             meter: name.to_string(),
             unit: unit.to_owned(),
+            state: Some(records.state(state, one.day, |record| record.watched.contains(call.path_param(0)))),
             used: one.used,
             limit: one.limit,
             estimated: source.verdict.estimated.contains(name),

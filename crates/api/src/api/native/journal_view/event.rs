@@ -14,6 +14,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::format_name;
 
 use super::{algorithm, backup, gate, job, name_list, oidc, pool_name, report_status, seat, token_kind};
+use crate::api::native::handlers::adjustment;
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as ApiEvent, EventTerm};
@@ -76,6 +77,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::DaySettled { day, totals: all } => ApiEvent::DaySettled { day: day.into(), totals: totals(&all, state) },
         Event::SlaveEdited { slave, label } => ApiEvent::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
+        Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: adjustment::view(&adjusted) },
         Event::Gate(event) => gate::event(*event, state),
         Event::Source(event) => source::event(event),
         Event::RefusalsCounted(counted) => {

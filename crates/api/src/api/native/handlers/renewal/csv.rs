@@ -1,7 +1,7 @@
 //! The renewal view as CSV.
 
-use super::super::sheet::{Cell, Sheet, maybe, percent, text, value};
-use crate::api::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, hours_text};
+use super::super::sheet::{self, Cell, Sheet, maybe, percent, text, value};
+use crate::api::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, Verdict, hours_text};
 use crate::api::response::Response;
 
 const COLUMNS: &[&str] = &[
@@ -33,6 +33,13 @@ const COLUMNS: &[&str] = &[
     "seats",
     "hours",
     "covered_percent",
+    "final",
+    "provisional_days",
+    "unknown_days",
+    "verdict",
+    "reason",
+    "observed_days",
+    "denied_users",
 ];
 
 pub(super) fn response(renewals: &Renewals) -> Response {
@@ -40,7 +47,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
     let mut sheet = Sheet::new(COLUMNS, vec![value("from", from), value("to", to)]);
     renewals.licenses.iter().for_each(|license| license_rows(&mut sheet, license));
     let head = |coverage: &Option<PeriodCoverage>, kind: &str, name: &str| {
-        vec![maybe("complete", coverage.as_ref().map(|it| it.complete)), text("kind", kind), text("name", name)]
+        [sheet::coverage(coverage.as_ref()), vec![text("kind", kind), text("name", name)]].concat()
     };
     for stack in &renewals.stacks {
         let cells = vec![
@@ -51,7 +58,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             value("idle_days", stack.idle_days),
         ];
         let head = head(&renewals.volume_coverage, "stack", &stack.stack);
-        sheet.row(&[head, cells, percentiles(stack.percentiles.as_ref())].concat());
+        sheet.row(&[head, cells, percentiles(stack.percentiles.as_ref()), verdict(stack.verdict.as_ref())].concat());
     }
     for seats in &renewals.seat_types {
         let head = |kind| head(&renewals.seat_coverage, kind, &seats.product);
@@ -60,10 +67,14 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             value("peak", seats.peak_used),
             maybe("never_used", seats.never_used),
             value("true_denials", seats.true_denials),
+            maybe("denied_users", seats.denied_users),
             value("served", seats.served),
             value("waited_hours", hours_text(seats.waited_ms)),
         ];
-        sheet.row(&[head("seat_type"), cells, percentiles(seats.percentiles.as_ref())].concat());
+        sheet.row(
+            &[head("seat_type"), cells, percentiles(seats.percentiles.as_ref()), verdict(seats.verdict.as_ref())]
+                .concat(),
+        );
         for level in &seats.levels {
             let cells = vec![
                 value("seats", level.seats),
@@ -100,8 +111,15 @@ fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
             maybe("peak", loss.peak),
             maybe("days_above", loss.days_above),
         ];
-        sheet
-            .row(&[head(loss.source.as_deref().unwrap_or_default()), cells, percentiles(loss.daily.as_ref())].concat());
+        sheet.row(
+            &[
+                head(loss.source.as_deref().unwrap_or_default()),
+                cells,
+                percentiles(loss.daily.as_ref()),
+                verdict(loss.verdict.as_ref()),
+            ]
+            .concat(),
+        );
     }
 }
 
@@ -109,4 +127,9 @@ fn percentiles(percentiles: Option<&Percentiles>) -> Vec<Cell> {
     percentiles.map_or_else(Vec::new, |it| {
         vec![value("p50", it.p50), value("p90", it.p90), value("p95", it.p95), value("p99", it.p99)]
     })
+}
+
+fn verdict(verdict: Option<&Verdict>) -> Vec<Cell> {
+    let Some(Verdict { result, reason, observed_days }) = verdict else { return Vec::new() };
+    vec![text("verdict", result.as_str()), text("reason", reason), value("observed_days", observed_days)]
 }

@@ -10,11 +10,12 @@ use quartermaster_core::domain::usage;
 use quartermaster_core::projection::allowance::Allowance;
 use quartermaster_core::projection::expiry::{Coverage, Loss};
 use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features};
+use quartermaster_core::projection::verdict;
 
 use super::super::period::count;
 use super::super::source::watched;
-use super::{Past, daily_percentiles};
-use crate::api::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss};
+use super::{Past, daily_percentiles, known_bytes};
+use crate::api::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
 /// that it granted is still missing.
@@ -43,6 +44,9 @@ pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<Ex
         let new =
             || ExpiringContract { source: source.clone(), expires: license.expires, ..ExpiringContract::default() };
         let contract = all.entry((license.expires, source)).or_insert_with(new);
+        let named =
+            license.verdict.clone().map(|it| Verdict { reason: format!("{}: {}", license.label, it.reason), ..it });
+        contract.verdict = worst(contract.verdict.iter().chain(&named));
         contract.features += 1;
         contract.reduced += u64::from(!license.losses.is_empty());
         contract.unobserved += u64::from(license.losses.iter().any(|loss| loss.peak.is_none()));
@@ -58,6 +62,10 @@ pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<Ex
     all.into_values().collect()
 }
 
+fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
+    verdicts.min_by_key(|it| (it.result != Sufficiency::Short, it.result == Sufficiency::Enough)).cloned()
+}
+
 fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     let coverage = Coverage::new(state);
@@ -66,12 +74,17 @@ fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         |name: &str| if name == "shards" { usage::shards(&levels) } else { levels.get(name).copied().unwrap_or(0) };
     let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
     let listed = due.filter_map(|license| {
-        let losses: Vec<_> = coverage.losses(license).into_iter().map(|loss| own_loss(past, loss, &level)).collect();
+        let judged = |loss| {
+            let shown = own_loss(past, loss, &level);
+            ExpiryLoss { verdict: Some(verdict::of_loss(past, &coverage, license, loss, shown.current)), ..shown }
+        };
+        let losses: Vec<_> = coverage.losses(license).into_iter().map(judged).collect();
         (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: hex(&license.id),
             label: license.label.to_string(),
             sources: Vec::new(),
             expires: license.expires.into(),
+            verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
             losses,
         })
     });
@@ -83,10 +96,10 @@ fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn F
     let mut loss = new_loss([kind, name], of.to_string(), before, after);
     match of {
         Allowance::Quota(stack) => {
-            let days = past.stacks.get(stack).map_or(&[][..], |days| &days.bytes);
+            let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
             loss.unit = "bytes".to_owned();
-            loss.daily = daily_percentiles(days);
-            compare(&mut loss, days);
+            loss.daily = daily_percentiles(&known_bytes(days));
+            compare(&mut loss, &days.iter().map(|day| day.bytes).collect::<Vec<_>>());
         }
         Allowance::Seats(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_held)),
         Allowance::Workers(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_workers)),
@@ -110,13 +123,18 @@ fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let listed = due.filter_map(|copies| {
         let license = copies[0].2;
         let lost = copies.iter().filter(|(name, _, own)| lowering[name].contains(&own.id));
-        let losses: Vec<_> =
-            lost.map(|(name, source, own)| source_loss(past, name, source, own, &by_meter[name][&own.meter])).collect();
+        let losses = lost.map(|&(name, source, own)| {
+            let loss = source_loss(past, name, source, own, &by_meter[name][&own.meter]);
+            let verdict = verdict::of_meter(past, (name, source, own), loss.after, copies.len() > 1);
+            ExpiryLoss { verdict: Some(verdict), ..loss }
+        });
+        let losses: Vec<_> = losses.collect();
         (license.expires > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: license.id.to_string(),
             label: license.label.to_string(),
             sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
             expires: license.expires.into(),
+            verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
             losses,
         })
     });
@@ -163,6 +181,7 @@ fn new_loss([kind, name]: [&str; 2], what: String, before: u64, after: u64) -> E
         peak: None,
         days_above: None,
         daily: None,
+        verdict: None,
     }
 }
 

@@ -3,43 +3,24 @@
 mod csv;
 mod licenses;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
-use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::demand::{self, StackDays, percentile};
-use quartermaster_core::projection::statement::{Period, SeatDays};
+use quartermaster_core::projection::demand::{Past, StackDay, percentile};
+use quartermaster_core::projection::verdict::{self, has_unmet_demand};
 
 use super::period::{self, Gaps, bad, count};
 use super::{Call, Result, sheet};
-use crate::api::native::schema::{Percentiles, PeriodPreset, Renewals, SeatDemand, SeatLevel, VolumeDemand, WHOLE_PPM};
+use crate::api::native::schema::{
+    Percentiles, PeriodPreset, Renewals, SeatDemand, SeatLevel, Sufficiency, VolumeDemand, WHOLE_PPM,
+};
 use crate::api::response::Response;
 
 const DEFAULT_WITHIN_DAYS: u64 = 90;
 /// Maximum number of days to look ahead, which is about ten years.
 const MAX_WITHIN_DAYS: u32 = 3_660;
-
-/// The daily usage in a period.
-struct Past<'a> {
-    state: &'a State,
-    period: Period,
-    stacks: BTreeMap<Name, StackDays>,
-    seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
-    /// The milliseconds at each number of held seats, for every seat type.
-    levels: BTreeMap<Name, Vec<(u64, u64)>>,
-}
-
-impl Past<'_> {
-    /// Returns a type's peaks on its active days, followed by 0 for the idle ones. The list is empty if the type was
-    /// neither held nor measured, because that does not show that its seats are not needed.
-    fn peaks(&self, seat_type: &str, peak: fn(&SeatDay) -> u64) -> Vec<u64> {
-        let days = self.seats.get(&Name::from(seat_type)).map_or(&[][..], Vec::as_slice);
-        let is_measured = self.levels.get(seat_type).is_some_and(|levels| !levels.is_empty());
-        let is_known = is_measured || days.iter().any(|day| day.peak_held > 0);
-        if is_known { days.iter().map(|day| peak(day)).chain([0]).collect() } else { Vec::new() }
-    }
-}
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let state = &*call.view().state;
@@ -50,24 +31,21 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
     }
 
-    let seats = demand::seat_days(state, period);
-    let measured = SeatDays::new(state, period);
-    let types: BTreeSet<Name> = seats.keys().copied().cloned().chain(measured.types(state)).collect();
-    let levels = types.iter().map(|name| (name.clone(), measured.levels(name))).collect();
-    let past = Past { state, period, stacks: demand::stacks(state, period), seats, levels };
+    let past = Past::new(state, period);
+    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
     let mut gaps = Gaps::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
     let renewals = Renewals {
         within_days,
         from: period.from.into(),
         to: period.to.into(),
-        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume()),
-        seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&measured)),
+        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from)),
+        seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats)),
         notes: gaps.notes,
         contracts: licenses::contracts(&past, &licenses),
         licenses,
-        seat_types: past.levels.iter().map(|(name, levels)| seat_demand(&past, name, levels)).collect(),
-        stacks: past.stacks.iter().map(|(id, days)| volume_demand(state, id, days)).collect(),
+        seat_types: types.iter().map(|name| seat_demand(&past, name, &past.levels(name))).collect(),
+        stacks: past.stacks.iter().map(|(id, days)| volume_demand(&past, id, days)).collect(),
     };
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }
@@ -83,21 +61,29 @@ fn daily_percentiles(values: &[u64]) -> Option<Percentiles> {
     percentiles(&weighted)
 }
 
-fn volume_demand(state: &State, id: &Name, days: &StackDays) -> VolumeDemand {
+fn known_bytes(days: &[StackDay]) -> Vec<u64> {
+    days.iter().filter(|day| day.is_known).map(|day| day.bytes).collect()
+}
+
+fn volume_demand(past: &Past<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand {
+    let quota_bytes = past.state.licensing.stacks.get(id).map_or(0, |stack| stack.quota_bytes);
+    let known = known_bytes(days);
     VolumeDemand {
         stack: id.to_string(),
-        quota_bytes: state.licensing.stacks.get(id).map_or(0, |stack| stack.quota_bytes),
-        percentiles: daily_percentiles(&days.bytes),
-        peak_bytes: days.bytes.iter().copied().max().unwrap_or(0),
-        idle_days: count(days.bytes.iter().filter(|bytes| **bytes == 0).count()),
-        days_over: count(days.over.len()),
+        quota_bytes,
+        percentiles: daily_percentiles(&known),
+        peak_bytes: days.iter().map(|day| day.bytes).max().unwrap_or(0),
+        idle_days: count(known.iter().filter(|bytes| **bytes == 0).count()),
+        days_over: count(days.iter().filter(|day| day.is_over).count()),
+        verdict: Some(verdict::of_quota(past, id, quota_bytes)),
     }
 }
 
 fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
     let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
     let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
-    let count = past.state.seats.types.get(name).map_or(0, |seat_type| seat_type.count);
+    let (count, workers) = past.state.seats.types.get(name).map_or((0, 0), |it| (it.count, it.workers));
+    let verdict = verdict::of_seats(past, name, count, workers);
     let is_bound = past.state.seats.bindings.is_external(name);
     let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
     let peak_used = peak.unwrap_or(0);
@@ -122,6 +108,10 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
             format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included.")
         }
         _ if is_bound => "No job was recorded in this period.".to_owned(),
+        // A type that is too small always covers its own use.
+        _ if verdict.result == Sufficiency::Short || days.iter().any(|day| has_unmet_demand(day)) => {
+            verdict.reason.clone()
+        }
         None if peak.is_none() => "No use was recorded in this period.".to_owned(),
         None => format!("Seat time was not measured; {spare}."),
         Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
@@ -139,5 +129,7 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         served: sum(|day| day.served),
         waited_ms: sum(|day| day.waited_ms),
         text,
+        denied_users: past.records.denied_users(name),
+        verdict: Some(verdict),
     }
 }

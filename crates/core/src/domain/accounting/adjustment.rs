@@ -1,0 +1,163 @@
+//! Corrections of wrongly reported usage (since rules version 9).
+//!
+//! An adjustment is stored beside the reported totals and never changes them, because warnings and signed reports rest
+//! on those. A new one replaces the previous one for its target, so a command that runs twice corrects only once.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::volume::{self, Volume};
+use super::{Accounting, MAX_DAYS};
+use crate::domain::event::Event;
+use crate::domain::name::{Name, check_range, check_text, shortened};
+use crate::domain::origin::MAX_REASON_CHARS;
+use crate::domain::pool::PoolUid;
+use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
+use crate::domain::time::{Day, WrongDays};
+
+/// Maximum number of adjustments for the days that are kept.
+const MAX_ADJUSTMENTS: usize = 50_000;
+/// Maximum length of an index's name. This is longer than any that a report may have.
+const MAX_INDEX_CHARS: usize = 4_096;
+
+/// A request to set an adjustment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdjustUsage {
+    pub day: Day,
+    /// `None` for the usage of slaves that were in no pool.
+    pub pool: Option<Name>,
+    pub index: Option<Name>,
+    /// The bytes to add to the reported ones. 0 removes the adjustment.
+    pub bytes: i64,
+    pub reason: Name,
+}
+
+/// The usage that an adjustment applies to.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Target {
+    pub day: Day,
+    pub pool: Option<PoolUid>,
+    /// If this is `None`, the totals by index stay as they were reported.
+    pub index: Option<Name>,
+}
+
+/// A correction of the reported usage.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Adjustment {
+    pub target: Target,
+    /// The pool's name, or empty if there is no pool.
+    pub pool_name: Name,
+    pub bytes: i64,
+    pub reason: Name,
+}
+
+fn starting_at(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<Item = &Adjustment> {
+    state.accounting.adjustments.range(Target { day, pool, index: None }..).map(|(_, adjustment)| &**adjustment)
+}
+
+/// Returns the adjustments of a range of days, in order.
+pub fn between(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Adjustment> {
+    starting_at(state, from, None).take_while(move |one| one.target.day <= to)
+}
+
+fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<Item = &Adjustment> {
+    starting_at(state, day, pool).take_while(move |one| one.target.day == day && one.target.pool == pool)
+}
+
+/// Returns the sum of a pool's adjustments on a day.
+#[must_use]
+pub fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
+    of_pool(state, day, pool).map(|one| one.bytes).fold(0, i64::saturating_add)
+}
+
+/// Adds a day's adjustments to its reported volume.
+pub fn apply(state: &State, day: Day, volume: &mut Volume) {
+    // Additions go first, so that no intermediate result is negative.
+    let mut all: Vec<&Adjustment> = between(state, day, day).collect();
+    all.sort_by_key(|one| one.bytes < 0);
+
+    for Adjustment { target, bytes, .. } in all {
+        let add = |sum: &mut u64| *sum = sum.saturating_add_signed(*bytes);
+        let Some(pool) = target.pool else {
+            add(&mut volume.unpooled_bytes);
+            continue;
+        };
+
+        add(&mut volume.pool_mut(pool).bytes);
+        if let Some(history) = state.pools.histories.get(&pool) {
+            add(&mut volume.stack_mut(&history.stack, 0).used_bytes);
+        }
+    }
+}
+
+pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
+    let AdjustUsage { day, pool: name, index, bytes, reason } = request.clone();
+    if !state.rules.has_adjustments() {
+        return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+    }
+    check_text("reason", &reason, MAX_REASON_CHARS)?;
+    check_text("index", index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
+    check_range("the day's number", day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
+
+    let reported = volume::on(state, day).unwrap_or_default();
+    let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
+    let target = Target { day, pool, index };
+
+    let others = of_pool(state, day, pool).filter(|other| other.target != target);
+    let total = others.map(|other| other.bytes).fold(bytes, i64::saturating_add);
+    check_range("the bytes to subtract from that day", total.min(0).unsigned_abs(), 0, reported.bytes_of(pool))?;
+
+    let all = &state.accounting.adjustments;
+    if bytes != 0 && all.len() >= MAX_ADJUSTMENTS && !all.contains_key(&target) {
+        return Err(Refusal::TooMany { what: "adjustments".into(), limit: MAX_ADJUSTMENTS as u64 });
+    }
+
+    let adjustment = Adjustment { target, pool_name: name.unwrap_or_default(), bytes, reason };
+    Ok(vec![Event::UsageAdjusted(Arc::new(adjustment))])
+}
+
+/// Returns the first day that can be adjusted.
+#[must_use]
+pub fn first_day(state: &State) -> Day {
+    volume::first_day(state).max(state.calendar.today.back(MAX_DAYS))
+}
+
+/// Several pools may have had a name. Prefers the one that was adjusted before, and then the one with the most usage.
+fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<PoolUid, Refusal> {
+    let is_kept = |uid: &PoolUid| state.pools.deleted_on.get(uid).is_none_or(|deleted| *deleted >= day);
+    let named = state.pools.histories.iter().filter(|(uid, pool)| pool.name == *name && is_kept(uid));
+    let rank = |uid: &PoolUid| (of_pool(state, day, Some(*uid)).next().is_some(), reported.bytes_of(Some(*uid)));
+    named.map(|(uid, _)| *uid).max_by_key(rank).ok_or_else(|| Refusal::NoSuchPool { pool: shortened(name) })
+}
+
+pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment>) {
+    if adjustment.bytes == 0 {
+        state.accounting.adjustments.remove(&adjustment.target);
+    } else {
+        state.accounting.adjustments.insert(adjustment.target.clone(), Arc::clone(adjustment));
+    }
+}
+
+/// Drops the adjustments of days that have left the archive.
+pub(in crate::domain) fn forget_old(state: &mut State) {
+    let first = volume::first_day(state);
+    let all = &mut state.accounting.adjustments;
+    while let Some((target, _)) = all.get_min().filter(|(target, _)| target.day < first).cloned() {
+        all.remove(&target);
+    }
+}
+
+/// Moves adjustments along with the usage of wrongly dated days.
+pub(super) fn redate(accounting: &mut Accounting, wrong: WrongDays) {
+    for (_, adjustment) in std::mem::take(&mut accounting.adjustments) {
+        let mut moved = Arc::unwrap_or_clone(adjustment);
+        moved.target.day = wrong.right_date(moved.target.day);
+        if let Some(earlier) = accounting.adjustments.get(&moved.target) {
+            moved.bytes = moved.bytes.saturating_add(earlier.bytes);
+        }
+        accounting.adjustments.insert(moved.target.clone(), Arc::new(moved));
+    }
+}

@@ -1,0 +1,45 @@
+//! Remembers the days of which a restore or a long outage has lost a part (since rules version 9).
+
+use super::MAX_DAYS;
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
+use crate::domain::time::{Calendar, Day, Moment};
+
+/// Returns true if the figures of a day are known to be incomplete.
+#[must_use]
+pub fn is_lost(state: &State, day: Day) -> bool {
+    state.accounting.lost.on(day).next().is_some()
+}
+
+fn mark(state: &mut State, day: Day) {
+    if !is_lost(state, day) {
+        state.accounting.lost.push(day, (), |()| 1);
+    }
+}
+
+/// Marks the day of the backup, on which cluster time still stands. `at` is the actual time.
+pub(in crate::domain) fn restored(state: &mut State, at: Moment) {
+    if state.rules.records_demand() {
+        mark(state, state.calendar.today);
+        state.accounting.restored_at = Some(at);
+    }
+}
+
+/// Marks the days that are lost between the current day and that of the `next` calendar.
+pub(in crate::domain) fn close_day(state: &mut State, next: &Calendar) {
+    if !state.rules.records_demand() {
+        return;
+    }
+
+    // The reports that slaves have held back since the outage began are now too old.
+    let today = state.calendar.today;
+    if today < next.oldest() {
+        mark(state, today);
+    }
+
+    if state.accounting.restored_at.take() >= Some(state.calendar.ends) {
+        for day in today.max(next.today.back(MAX_DAYS)).0..=next.today.0 {
+            mark(state, Day(day));
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Whether the figures of a day are unknown, provisional or final. An unknown day may still have a part of its figures.
+
+use quartermaster_types::api::DayState;
+
+use crate::domain::accounting::lost::is_lost;
+use crate::domain::accounting::volume;
+use crate::domain::state::State;
+use crate::domain::time::Day;
+
+/// Returns the state of a day's volume, which late reports can still add to.
+#[must_use]
+pub fn of_volume(state: &State, day: Day) -> DayState {
+    match of_measured(state, day, volume::exists(state, day)) {
+        DayState::Final if day >= state.calendar.oldest() => DayState::Provisional,
+        other => other,
+    }
+}
+
+/// Returns the state of a figure that is final when its day ends. `is_whole` is true if it was measured all day.
+#[must_use]
+pub fn of_measured(state: &State, day: Day, is_whole: bool) -> DayState {
+    if !is_whole || is_lost(state, day) {
+        return DayState::Unknown;
+    }
+    if day < state.calendar.today { DayState::Final } else { DayState::Provisional }
+}

@@ -1,0 +1,115 @@
+//! Periods of license days, and how much is known about their days.
+
+use chrono::{Datelike as _, Days, Months};
+use serde::{Deserialize, Serialize};
+
+use super::Date;
+
+string_enum! {
+    /// A period of license days, relative to today.
+    pub enum PeriodPreset {
+        /// The previous calendar month.
+        LastMonth = "last-month",
+        /// The current calendar month, up to and including today.
+        ThisMonth = "this-month",
+        /// The previous calendar quarter.
+        LastQuarter = "last-quarter",
+        /// The current calendar quarter, up to and including today.
+        ThisQuarter = "this-quarter",
+        /// The previous calendar year.
+        LastYear = "last-year",
+        /// The current calendar year, up to and including today.
+        ThisYear = "this-year",
+        /// The 30 days before today.
+        Last30Days = "last-30-days",
+        /// The 90 days before today.
+        Last90Days = "last-90-days",
+        /// The 365 days before today.
+        Last365Days = "last-365-days",
+        /// The 7 days before today.
+        Last7Days = "last-7-days",
+        /// The 30 days up to and including today.
+        Recent = "recent",
+    }
+}
+
+impl PeriodPreset {
+    /// Returns the first and the last day, or `None` for an unrecognized period.
+    #[must_use]
+    pub fn days(self, Date(today): Date) -> Option<(Date, Date)> {
+        let ago = |days| today.checked_sub_days(Days::new(days));
+        let start = |months: u32| today.with_day(1)?.with_month0(today.month0() / months * months);
+        let previous = |months| start(months)?.checked_sub_months(Months::new(months)).zip(start(months)?.pred_opt());
+
+        let (from, to) = match self {
+            PeriodPreset::LastMonth => previous(1)?,
+            PeriodPreset::ThisMonth => (start(1)?, today),
+            PeriodPreset::LastQuarter => previous(3)?,
+            PeriodPreset::ThisQuarter => (start(3)?, today),
+            PeriodPreset::LastYear => previous(12)?,
+            PeriodPreset::ThisYear => (start(12)?, today),
+            PeriodPreset::Last7Days => (ago(7)?, ago(1)?),
+            PeriodPreset::Last30Days => (ago(30)?, ago(1)?),
+            PeriodPreset::Last90Days => (ago(90)?, ago(1)?),
+            PeriodPreset::Last365Days => (ago(365)?, ago(1)?),
+            PeriodPreset::Recent => (ago(29)?, today),
+            PeriodPreset::Other => return None,
+        };
+        Some((Date(from), Date(to)))
+    }
+}
+
+string_enum! {
+    /// How far the figures of a day can be relied on.
+    pub enum DayState {
+        /// Some or all of the day is missing.
+        Unknown = "unknown",
+        /// The day has not ended, or still accepts late reports.
+        Provisional = "provisional",
+        /// Only an adjustment can change the figures.
+        Final = "final",
+    }
+}
+
+/// Consecutive days that have the same state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct DayRange {
+    /// The first day.
+    pub from: Date,
+    /// The last day.
+    pub to: Date,
+    /// The state of each of these days.
+    pub state: DayState,
+}
+
+impl DayState {
+    /// Lists the days that have this state, such as `2026-03-02, 2026-03-29 to 2026-03-31`.
+    #[must_use]
+    pub fn days_in(self, ranges: &[DayRange]) -> String {
+        let text = |DayRange { from, to, .. }: &DayRange| {
+            if from == to { from.to_string() } else { format!("{from} to {to}") }
+        };
+        ranges.iter().filter(|range| range.state == self).map(text).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// The part of a period for which the cluster has data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct PeriodCoverage {
+    /// The first day with data; null if there is none.
+    pub from: Option<Date>,
+    /// The number of days with data, including days without usage.
+    pub days: u32,
+    /// True if the period has ended and all of it is covered.
+    pub complete: bool,
+    /// True if the period is complete, and no late report can change it. Never true before version 0.5.
+    #[serde(default, rename = "final")]
+    pub is_final: bool,
+    /// The state of every day up to today, in order; absent before version 0.5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub states: Vec<DayRange>,
+}
