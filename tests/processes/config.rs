@@ -152,19 +152,25 @@ fn apply_converges_even_if_killed_at_every_step() {
 
 #[test]
 fn a_pool_that_loses_max_cannot_close_between_the_steps() {
-    let cluster = licensed();
-    apply(&cluster, "pools.web.quota = '1GB'", "").succeeds();
-    let text = export(&cluster).replace("\"MAX\"", "\"2 GB\"").replace("\"1 GB\"", "\"MAX\"");
-    fs::write(cluster.path("cluster.toml"), text).unwrap();
+    // The pool gets its new quota at once, unless the pool that takes over MAX still holds that volume.
+    for (unallocated, interim) in [(2_u64 << 30, 2_u64 << 30), (1 << 30, 0)] {
+        let cluster = licensed();
+        let total = cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"].as_u64().unwrap();
+        apply(&cluster, &format!("pools.web.quota = {}", total - unallocated), "").succeeds();
+        let web = format!("\"{} GB\"", (total - unallocated) >> 30);
+        let text = export(&cluster).replace("\"MAX\"", "\"2 GB\"").replace(&web, "\"MAX\"");
+        fs::write(cluster.path("cluster.toml"), text).unwrap();
 
-    assert_eq!(apply_watched(&cluster, |number| number == 1), None);
-    let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
-    assert_eq!(pool["gate"]["warn_only"], true);
+        assert_eq!(apply_watched(&cluster, |number| number == 1), None);
+        let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
+        assert_eq!(pool["gate"]["budget_bytes"], interim);
+        assert_eq!(pool["gate"]["warn_only"], interim == 0);
 
-    assert_eq!(apply_watched(&cluster, |_| true), Some(0));
-    let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
-    assert_eq!(pool["gate"]["warn_only"], false);
-    assert_eq!(pool["gate"]["budget_bytes"], 2_u64 << 30);
+        assert_eq!(apply_watched(&cluster, |_| true), Some(0));
+        let pool = cluster.get(0, "/api/v1/pools/auto_generated_pool_enterprise");
+        assert_eq!(pool["gate"]["warn_only"], false);
+        assert_eq!(pool["gate"]["budget_bytes"], 2_u64 << 30);
+    }
 }
 
 #[test]

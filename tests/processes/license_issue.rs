@@ -136,3 +136,62 @@ fn licenses_of_other_issuers_are_left_alone() {
     license(&cluster, &json!({}));
     issue_as(&cluster, ADMIN, "home", "--seats solver=4").exits(6).prints_to_stderr("a vendor licenses this seat type");
 }
+
+#[test]
+fn a_replacement_starts_no_more_jobs_than_the_new_license_allows() {
+    let cluster = Cluster::start(1);
+    issue(&cluster, "home", "--seats sim=4");
+    for _ in 0..12 {
+        cluster.write("POST", "/api/v1/sessions", &json!({"type": "sim", "queue": true}));
+    }
+    let expect_used = |expected: u64| {
+        // The queue is served before any later write is decided.
+        cluster.write("POST", "/api/v1/sessions", &json!({"type": "sim", "queue": true}));
+        assert_eq!(cluster.get(0, "/api/v1/seats/sim")["used"], expected);
+    };
+
+    issue(&cluster, "laptop", "--seats sim=6");
+    expect_used(6);
+
+    let file = cluster.path("seven.lic");
+    fs::write(&file, cluster.signed(&json!({"seats": [{"type": "sim", "count": 7}]}))).unwrap();
+    let add = format!("license add {} --instead-of local-seats-sim", file.display());
+    cluster.run(&format!("{add} --dry-run")).succeeds();
+    expect_used(6);
+    cluster.run(&add).succeeds();
+    expect_used(7);
+}
+
+#[test]
+fn an_expiry_is_kept_until_it_is_changed() {
+    let cluster = Cluster::start(1);
+    for (flags, action, expires) in [
+        ("sim=4 --expires 2099-03-31", "created", json!("2099-03-31T23:59:59.000Z")),
+        ("sim=4 --expires 2099-03-31", "unchanged", json!("2099-03-31T23:59:59.000Z")),
+        ("sim=6", "replaced", json!("2099-03-31T23:59:59.000Z")),
+        ("sim=6 --expires never", "replaced", Value::Null),
+    ] {
+        let output = issue(&cluster, "home", &format!("--seats {flags}"));
+        assert_eq!(output["items"][0]["action"], action, "{flags}");
+        assert_eq!(output["items"][0]["license"]["expires"], expires, "{flags}");
+    }
+
+    issue_as(&cluster, ADMIN, "home", "--seats sim=2 --expires 2001-01-01").exits(2);
+    assert_eq!(seats(&cluster, "sim"), 6);
+}
+
+#[test]
+fn likely_mistakes_are_explained() {
+    let cluster = Cluster::start(1);
+    let run = |flags: &str| issue_as(&cluster, ADMIN, "home", flags);
+    run("--quota 1400GB").succeeds().prints_to_stderr("1400 GB per day");
+    assert_eq!(cluster.get(0, "/api/v1/keys")["items"][0]["label"], format!("license issue by {ADMIN}"));
+    cluster.run("pool create web --quota 40GB").succeeds();
+
+    run("--seats sim=+2").exits(2).prints_to_stderr("without a sign");
+    run("--quota 10GB").succeeds().prints_to_stderr("pool web drops from 40 GB to 10 GB");
+    run("--quota 200").succeeds().prints_to_stderr("200 has no unit");
+
+    let key = cluster.path("home").join(KEY);
+    run(&format!("--quota 1GB --key {}.pub", key.display())).exits(2).prints_to_stderr("needs the private key");
+}

@@ -126,7 +126,7 @@ impl Unit {
     pub fn parse(self, text: &str) -> Result<Value, String> {
         match self {
             Unit::Zone => Ok(text.into()),
-            Unit::Count => text.parse::<u32>().map(Value::from).map_err(|error| format!("invalid number: {error}")),
+            Unit::Count => quantity::count::<u32>(text).map(Value::from).map_err(|error| error.to_string()),
             Unit::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Unit::Interval if text.trim() == "0" => Ok(0.into()),
             Unit::Duration | Unit::Interval => {

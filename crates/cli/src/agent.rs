@@ -104,7 +104,7 @@ const POOLS: [Field; 5] = [
     ("POOL", "/name", Kind::Plain),
     ("STATE", "/state", Kind::Plain),
     ("USED", "/used_bytes", Kind::Bytes),
-    ("QUOTA", "/quota_bytes", Kind::Bytes),
+    ("QUOTA", "/quota_bytes", Kind::ExactBytes),
     ("RESETS", "/resets", Kind::Time),
 ];
 

@@ -41,7 +41,7 @@ const MEMBERS: [Field; 4] = [
 const STACKS: [Field; 3] = [
     ("STACK", pointer!(Stack.id), Kind::Plain),
     ("USED", pointer!(Stack.used_bytes), Kind::Bytes),
-    ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(Stack.quota_bytes), Kind::ExactBytes),
 ];
 
 /// Rejects a command that would make a change or ignore `--at`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quartermaster_client::Reply;
 use quartermaster_client::types::{Change, DryRunChanges};
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::exact;
 use serde_json::Value;
 
 use super::print::{Kind, cell, format_cell, grid, plain, say};
@@ -26,16 +26,16 @@ fn row(change: &Change) -> Vec<String> {
     let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| format_cell(text, Kind::Plain));
     let (before, after) = (&change.before, &change.after);
     let unit = match field.as_str() {
-        name if name.ends_with("_bytes") => Kind::Bytes,
+        name if name.ends_with("_bytes") => Kind::ExactBytes,
         "label" | "description" => Kind::Plain,
         // A value that is not a time is left unchanged.
         _ => Kind::Time,
     };
     let [before, after] = match (before.as_u64(), after.as_u64()) {
-        // Show the difference too, because the rounded sizes may look the same.
-        (Some(old), Some(new)) if unit == Kind::Bytes => {
+        // Show the difference too, because the sizes may have different units.
+        (Some(old), Some(new)) if unit == Kind::ExactBytes => {
             let sign = if new < old { '-' } else { '+' };
-            [human(old), format!("{} ({sign}{})", human(new), human(old.abs_diff(new)))]
+            [exact(old), format!("{} ({sign}{})", exact(new), exact(old.abs_diff(new)))]
         }
         _ if before.is_array() || after.is_array() => [only_in(before, after), only_in(after, before)],
         _ => [before, after].map(|value| cell(Some(value), unit)),

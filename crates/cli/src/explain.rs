@@ -77,6 +77,7 @@ fn words(name: &str) -> String {
 
 fn cell(name: &str, value: &Value) -> String {
     let kind = match name.rsplit('_').next() {
+        Some("bytes") if name.ends_with("quota_bytes") => Kind::ExactBytes,
         Some("bytes") => Kind::Bytes,
         Some("ms") if *value != 0 => Kind::Span,
         Some("license") => Kind::Short,

@@ -26,8 +26,8 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
             "clocks_disagree" => Some("compare the nodes' clocks: quartermaster cluster time".to_owned()),
             _ => error.hint.clone(),
         },
-        "license_key_unknown" | "license_key_distrusted" => {
-            error.hint.as_ref().map(|hint| format!("{hint}: quartermaster key list"))
+        "license_key_distrusted" => {
+            error.hint.as_ref().map(|hint| format!("{hint}; see the trusted keys: quartermaster key list"))
         }
         _ => error.hint.clone(),
     }
@@ -62,6 +62,7 @@ mod tests {
 
     #[test]
     fn unknown_errors_keep_the_nodes_hint() {
+        assert_eq!(hint(400, "license_key_unknown", json!({})), "the node's hint");
         assert_eq!(hint(409, "from_a_newer_node", json!({})), "the node's hint");
     }
 }

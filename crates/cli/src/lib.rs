@@ -71,6 +71,8 @@ mod user_group;
 mod warnings;
 
 #[cfg(test)]
+mod mistake_tests;
+#[cfg(test)]
 mod tests;
 
 use std::process::ExitCode;

@@ -7,6 +7,7 @@ Examples:
   quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic
   quartermaster license inspect acme.lic --key issuer.pem.pub
   quartermaster license add acme.lic
+  quartermaster license add larger.lic --instead-of 3f2a
   quartermaster license add renewal.lic --instead-of 3f2a --replay 30d
   quartermaster license grant splunk_free
   quartermaster license list

@@ -4,7 +4,7 @@ use quartermaster_client::types::{License, LicenseState, Term};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::signing::format_name;
 use quartermaster_types::duration;
-use quartermaster_types::quantity::{counted, human};
+use quartermaster_types::quantity::{counted, exact};
 
 use super::print::{Kind, format_cell, grid, plain, say};
 use super::times;
@@ -53,7 +53,7 @@ pub(super) fn say_other_terms(terms: &[Term]) {
 
 fn grant(term: &Term) -> Option<String> {
     Some(match term {
-        Term::Volume { quota_bytes, stack, .. } => format!("{} a day to stack {stack}", human(*quota_bytes)),
+        Term::Volume { quota_bytes, stack, .. } => format!("{} a day to stack {stack}", exact(*quota_bytes)),
         Term::Seats { count, seats, .. } => format!("{} of {seats}", counted(*count, "seat")),
         Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
         Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),

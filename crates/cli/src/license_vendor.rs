@@ -35,7 +35,7 @@ fn format_field(name: &str, value: &Value) -> String {
         Some(seconds) if name.ends_with("_time") => times::minutes(Moment(seconds.saturating_mul(1_000)).into()),
         Some(seconds) if name.ends_with("_interval") => duration::format(seconds.saturating_mul(1_000)),
         Some(ms) if name.ends_with("_in_millis") => times::minutes(Moment(ms).into()),
-        _ => print::cell(Some(value), if name == "quota" { Kind::Bytes } else { Kind::Plain }),
+        _ => print::cell(Some(value), if name == "quota" { Kind::ExactBytes } else { Kind::Plain }),
     }
 }
 

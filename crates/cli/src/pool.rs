@@ -8,7 +8,6 @@ use quartermaster_api::fields::pointer;
 use quartermaster_api::health::option;
 use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave};
 use quartermaster_client::{Client, Request};
-use quartermaster_types::quantity;
 
 use super::list::{self, Names};
 use super::pool_gate::{GateArgs, Open};
@@ -142,7 +141,7 @@ pub(super) const FIELDS: [Field; 18] = [
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
     ("Daily quota", pointer!(Pool.quota_bytes), Kind::Quota),
-    ("Effective quota", pointer!(Pool.effective_quota_bytes), Kind::Bytes),
+    ("Effective quota", pointer!(Pool.effective_quota_bytes), Kind::ExactBytes),
     ("Used today", pointer!(Pool.used_bytes), Kind::Bytes),
     ("Warnings", pointer!(Pool.warning_count), Kind::Plain),
     ("In violation", pointer!(Pool.in_violation), Kind::Plain),
@@ -281,5 +280,7 @@ fn quota(text: &str) -> Result<QuotaWord, String> {
     if text.trim().eq_ignore_ascii_case("max") {
         return Ok(QuotaWord::max());
     }
-    quantity::bytes(text).map(QuotaWord::Bytes).map_err(|_reason| "expected a size such as 50MB, or MAX".to_owned())
+    warnings::parse_size(text)
+        .map(QuotaWord::Bytes)
+        .map_err(|_reason| "expected a size such as 50MB, or MAX".to_owned())
 }

@@ -36,6 +36,8 @@ pub(super) enum Kind {
     Plain,
     /// A number of bytes.
     Bytes,
+    /// A limit in bytes, which is never rounded.
+    ExactBytes,
     /// A quota in bytes, where null means MAX.
     Quota,
     /// A duration in milliseconds, formatted in the syntax that flags accept.
@@ -190,8 +192,9 @@ pub(super) fn say(message: &str) {
 pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
     let rows = items.iter().map(|item| columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect());
     let heads: Vec<&str> = columns.iter().map(|(head, ..)| *head).collect();
-    let right: Vec<usize> =
-        (0..columns.len()).filter(|i| matches!(columns[*i].2, Kind::Bytes | Kind::Quota | Kind::Count)).collect();
+    let right: Vec<usize> = (0..columns.len())
+        .filter(|i| matches!(columns[*i].2, Kind::Bytes | Kind::ExactBytes | Kind::Quota | Kind::Count))
+        .collect();
     grid(&heads, rows.collect(), &right)
 }
 
@@ -210,9 +213,10 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Quota, Value::Null) => "MAX".to_owned(),
         (Kind::Count, Value::Array(items)) => items.len().to_string(),
         (Kind::Count, Value::Object(entries)) => entries.len().to_string(),
-        (Kind::Bytes | Kind::Quota, Value::Number(number)) => {
-            number.as_u64().map_or_else(|| number.to_string(), quantity::human)
+        (Kind::ExactBytes | Kind::Quota, Value::Number(number)) => {
+            number.as_u64().map_or_else(|| number.to_string(), quantity::exact)
         }
+        (Kind::Bytes, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), quantity::human),
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
         (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
         (Kind::InlineVec, Value::Array(items)) => Some(cell(Some(value), Kind::Plain))

@@ -18,7 +18,7 @@ const DAYS: [Field; 7] = [
     ("KIND", pointer!(ReplayedDay.kind), Kind::Plain),
     ("NAME", pointer!(ReplayedDay.name), Kind::Plain),
     ("USED", pointer!(ReplayedDay.used_bytes), Kind::Bytes),
-    ("QUOTA", pointer!(ReplayedDay.quota_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(ReplayedDay.quota_bytes), Kind::ExactBytes),
     ("WAS OVER", pointer!(ReplayedDay.was_over), Kind::Plain),
     ("WOULD BE OVER", pointer!(ReplayedDay.over), Kind::Plain),
 ];

@@ -7,6 +7,7 @@ use quartermaster_client::Request;
 use quartermaster_client::types::{NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_types::duration::missing_unit_warning;
+use quartermaster_types::quantity;
 use serde_json::{Map, Value};
 
 use super::print::{Field, Kind};
@@ -76,7 +77,7 @@ impl FromArgMatches for Values {
 fn fields() -> Vec<Field> {
     let kind = |unit| match unit {
         Unit::Zone | Unit::Count => Kind::Plain,
-        Unit::Bytes => Kind::Bytes,
+        Unit::Bytes => Kind::ExactBytes,
         Unit::Duration | Unit::Interval => Kind::Span,
     };
     let settings = SETTINGS.iter().map(|setting| (setting.label, setting.pointer, kind(setting.unit)));
@@ -120,10 +121,14 @@ impl Set {
     }
 }
 
-/// Parses the value of a setting, and warns about a duration without a unit.
+/// Parses the value of a setting, and warns about a duration or size without a unit.
 pub(super) fn parse_value(setting: &Setting, text: &str) -> Result<Value, String> {
-    let is_duration = matches!(setting.unit, Unit::Duration | Unit::Interval);
-    if let Some(warning) = missing_unit_warning(text).filter(|_| is_duration) {
+    let warning = match setting.unit {
+        Unit::Duration | Unit::Interval => missing_unit_warning(text),
+        Unit::Bytes => quantity::missing_unit_warning(text),
+        Unit::Zone | Unit::Count => None,
+    };
+    if let Some(warning) = warning {
         warnings::warn(&format!("{}: {warning}", setting.key()));
     }
     setting.unit.parse(text)

@@ -7,7 +7,7 @@ use quartermaster_agent::{self, AgentSettings};
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text,
+    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text, limit_text,
 };
 use quartermaster_core::domain::time::Moment;
 use serde_json::json;
@@ -237,13 +237,13 @@ fn watched(all: &[WatchedLicense]) -> String {
 }
 
 fn grants(license: &SourceLicense) -> String {
-    license.amount.map_or("-".to_owned(), |amount| plain(&amount_text(amount, &license.unit)))
+    license.amount.map_or("-".to_owned(), |amount| plain(&limit_text(amount, &license.unit)))
 }
 
 fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -> String {
     let note = if is_estimate && used.is_some() { " (estimate)" } else { "" };
     let used = used.map_or("unknown".to_owned(), |used| amount_text(used, unit));
-    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit)))) + note
+    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", limit_text(limit, unit)))) + note
 }
 
 fn expiry(license: &SourceLicense) -> String {

@@ -29,7 +29,7 @@ const COLUMNS: [Field; 6] = [
     ("ID", pointer!(Stack.id), Kind::Plain),
     ("GROUP", pointer!(Stack.group), Kind::Plain),
     ("ACTIVE", pointer!(Stack.active), Kind::Plain),
-    ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(Stack.quota_bytes), Kind::ExactBytes),
     ("USED TODAY", pointer!(Stack.used_bytes), Kind::Bytes),
     ("POOLS", pointer!(Stack.pools), Kind::InlineVec),
 ];
@@ -40,7 +40,7 @@ const FIELDS: [Field; 13] = [
     ("Kind", pointer!(Stack.kind), Kind::Plain),
     ("Group", pointer!(Stack.group), Kind::Plain),
     ("Active", pointer!(Stack.active), Kind::Plain),
-    ("Daily quota", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("Daily quota", pointer!(Stack.quota_bytes), Kind::ExactBytes),
     ("Used today", pointer!(Stack.used_bytes), Kind::Bytes),
     ("Max violations", pointer!(Stack.max_violations), Kind::Plain),
     ("Window in days", pointer!(Stack.window_days), Kind::Plain),

@@ -7,7 +7,7 @@ use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::{exact, human};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -128,7 +128,7 @@ impl Overview {
             let percent = used_bytes / (quota_bytes / 100).max(1);
             lines.push((
                 "Stack",
-                format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), human(*quota_bytes)),
+                format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), exact(*quota_bytes)),
             ));
         }
         for item in attention {

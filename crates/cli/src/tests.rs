@@ -37,7 +37,7 @@ fn every_command_and_argument_has_help() {
 }
 
 /// Returns every command below `command`, with its path.
-fn subcommands<'a>(command: &'a clap::Command, path: &str) -> Vec<(String, &'a clap::Command)> {
+pub(crate) fn subcommands<'a>(command: &'a clap::Command, path: &str) -> Vec<(String, &'a clap::Command)> {
     let direct = command.get_subcommands().filter(|sub| sub.get_name() != "help");
     let with_descendants = |sub: &'a clap::Command| {
         let path = format!("{path} {}", sub.get_name());

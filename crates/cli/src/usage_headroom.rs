@@ -21,7 +21,7 @@ const COLUMNS: [Field; 8] = [
     ("POOL", "/pool", Kind::Plain),
     ("STATE", "/state", Kind::Plain),
     ("USED TODAY", "/used_bytes", Kind::Bytes),
-    ("QUOTA", "/quota_bytes", Kind::Bytes),
+    ("QUOTA", "/quota_bytes", Kind::ExactBytes),
     ("LEFT", "/left_bytes", Kind::Bytes),
     ("RESETS", "/day_ends", Kind::Time),
     ("GATE", "/gate", Kind::Gate),

@@ -10,11 +10,19 @@ use std::time::Duration;
 use quartermaster_client::types::Attention;
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::{duration, text};
+use quartermaster_types::{duration, quantity, text};
 
 use crate::print;
 
+#[cfg(test)]
+thread_local! {
+    /// The latest warning of this thread, because a unit test cannot read standard error.
+    pub(crate) static LATEST: std::cell::Cell<Option<String>> = const { std::cell::Cell::new(None) };
+}
+
 pub(crate) fn warn(message: &str) {
+    #[cfg(test)]
+    LATEST.set(Some(message.to_owned()));
     print::say(&format!("warning: {}", print::plain(message)));
 }
 
@@ -22,6 +30,15 @@ pub(crate) fn warn(message: &str) {
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
     let parsed = duration::parse(text)?;
     if let Some(warning) = duration::missing_unit_warning(text) {
+        warn(&warning);
+    }
+    Ok(parsed)
+}
+
+/// Parses the size in a command-line option, and warns if its unit seems to be missing.
+pub(crate) fn parse_size(text: &str) -> Result<u64, quantity::QuantityError> {
+    let parsed = quantity::bytes(text)?;
+    if let Some(warning) = quantity::missing_unit_warning(text) {
         warn(&warning);
     }
     Ok(parsed)

@@ -1,4 +1,8 @@
 //! Parses and formats byte sizes such as `10TB`, `1.5 GB` and `1048576`. All units are powers of 1024, as in Splunk.
+//! Also parses and formats counts.
+
+use std::num::ParseIntError;
+use std::str::FromStr;
 
 /// Lowercase unit names and their powers of 1024. Longer names come first, because they are matched as suffixes.
 const UNITS: [(&str, u32); 18] = [
@@ -22,6 +26,12 @@ const UNITS: [(&str, u32); 18] = [
     ("b", 0),
 ];
 
+/// The units used for formatting, indexed by their power of 1024.
+const SYMBOLS: [&str; 6] = ["B", "KB", "MB", "GB", "TB", "PB"];
+
+/// The smallest size without a unit that is assumed to be meant as bytes.
+const MIN_PLAUSIBLE_BYTES: u64 = 1 << 20;
+
 /// Maximum number of decimal places. With more, the calculation could overflow.
 const MAX_DECIMALS: usize = 18;
 
@@ -41,6 +51,36 @@ pub enum QuantityError {
     /// The size does not fit in 64 bits.
     #[error("size `{0}` is too large")]
     TooLarge(String),
+}
+
+/// An error from parsing a count.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CountError {
+    /// The number has a sign, so it was probably meant as a change to the current value.
+    #[error("invalid number: give the new total, without a sign")]
+    Signed,
+    /// The text is not a whole number in the range of the type.
+    #[error("invalid number: {0}")]
+    Malformed(ParseIntError),
+}
+
+/// Parses a count that replaces a stored one. Unlike [`str::parse`], this does not read `+2` as 2.
+///
+/// # Errors
+/// Fails if `text` has a sign, or is not a whole number that fits in `T`.
+pub fn count<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, CountError> {
+    let text = text.trim();
+    if text.starts_with(['+', '-']) {
+        return Err(CountError::Signed);
+    }
+    text.parse().map_err(CountError::Malformed)
+}
+
+/// Returns a warning if `text` has no unit, and is so small that it was probably not meant as bytes.
+#[must_use]
+pub fn missing_unit_warning(text: &str) -> Option<String> {
+    let number = count::<u64>(text).ok().filter(|number| (1..MIN_PLAUSIBLE_BYTES).contains(number))?;
+    Some(format!("{number} has no unit and is read as bytes; write {number}B, {number}MB or {number}GB"))
 }
 
 /// Parses a size in bytes. Fractions of a byte are rounded up, so that parsing and formatting the output of [`human`]
@@ -72,18 +112,45 @@ pub fn bytes(text: &str) -> Result<u64, QuantityError> {
     whole.checked_mul(unit).and_then(|whole| whole.checked_add(part)).ok_or_else(too_large)
 }
 
-/// Formats `bytes` with a unit and at most one decimal, without floats.
+/// Returns the power of 1024 of the largest unit that does not exceed `amount`.
+fn largest_power(amount: u64) -> usize {
+    (1..SYMBOLS.len()).rev().find(|power| amount >= 1_u64 << (10 * power)).unwrap_or(0)
+}
+
+/// Converts `amount` to hundredths of a unit, rounding down.
+fn to_hundredths(amount: u64, power: usize) -> u128 {
+    (u128::from(amount) * 100) >> (10 * power)
+}
+
+/// Formats hundredths of a unit without trailing zeros.
+fn format_hundredths(hundredths: u128, power: usize) -> String {
+    let number = format!("{}.{:02}", hundredths / 100, hundredths % 100);
+    format!("{} {}", number.trim_end_matches('0').trim_end_matches('.'), SYMBOLS[power])
+}
+
+/// Formats a measured size, rounded down to one decimal. For numbers that people copy, use [`exact`] or [`at_least`].
 #[must_use]
 pub fn human(bytes: u64) -> String {
-    let power = (1..=5_u32).rev().find(|power| bytes >= 1 << (10 * power)).unwrap_or(0);
-    let unit = ["B", "KB", "MB", "GB", "TB", "PB"][power as usize];
-    let scale = 1_u64 << (10 * power);
-    let tenths = bytes % scale * 10 / scale.max(1);
-    if power == 0 || tenths == 0 {
-        format!("{} {unit}", bytes / scale)
-    } else {
-        format!("{}.{tenths} {unit}", bytes / scale)
+    let power = largest_power(bytes);
+    format_hundredths(to_hundredths(bytes, power) / 10 * 10, power)
+}
+
+/// Formats a needed size, rounded up by at most 1%, so that [`bytes`] parses it back to at least `amount`.
+#[must_use]
+pub fn at_least(amount: u64) -> String {
+    let power = largest_power(amount);
+    let hundredths = to_hundredths(amount, power);
+    let step = if hundredths < 1_000 { 1 } else { 10 };
+    let below = hundredths / step * step;
+
+    for candidate in [below, below + step] {
+        let text = format_hundredths(candidate, power);
+        if bytes(&text).is_ok_and(|parsed| parsed >= amount) {
+            return text;
+        }
     }
+    // The rounded size does not fit in 64 bits.
+    exact(amount)
 }
 
 /// Formats a count with a noun whose plural ends in s, such as "1 seat" or "2 seats".
@@ -92,17 +159,26 @@ pub fn counted(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Formats a size so that [`bytes`] parses it back exactly. A unit is used only if it causes no rounding.
+/// Formats a quota or a licensed size in the largest unit from which [`bytes`] parses it back exactly.
 #[must_use]
 pub fn exact(amount: u64) -> String {
-    Some(human(amount)).filter(|text| bytes(text) == Ok(amount)).unwrap_or_else(|| amount.to_string())
+    for power in (1..=largest_power(amount)).rev() {
+        let hundredths = to_hundredths(amount, power);
+        // A long number with decimals matches only by chance, and is no easier to read than bytes.
+        let is_readable = hundredths < 1_000_000 || hundredths.is_multiple_of(100);
+        let text = format_hundredths(hundredths, power);
+        if is_readable && bytes(&text) == Ok(amount) {
+            return text;
+        }
+    }
+    format!("{amount} B")
 }
 
-/// Formats a size for a message, adding the exact number of bytes if the short form is rounded.
+/// Formats a size for a message. If no larger unit is exact, the result has both the rounded size and the bytes.
 #[must_use]
 pub fn volume(amount: u64) -> String {
-    let rounded = human(amount);
-    if bytes(&rounded) == Ok(amount) { rounded } else { format!("{rounded} ({amount} bytes)") }
+    let text = exact(amount);
+    if amount >= 1024 && text.ends_with(" B") { format!("{} ({amount} bytes)", human(amount)) } else { text }
 }
 
 #[cfg(test)]
@@ -131,6 +207,25 @@ mod tests {
             }
         }
         assert_eq!(bytes(&human(u64::MAX)).map(human), Ok("16383.9 PB".to_owned()));
+    }
+
+    #[test]
+    fn quotas_are_shown_as_they_were_typed() {
+        for text in ["0 B", "200 B", "100 GB", "1400 GB", "1.3 TB", "1.25 TB", "1500 MB", "1073741825 B"] {
+            assert_eq!(bytes(text).map(exact), Ok(text.to_owned()));
+        }
+    }
+
+    #[test]
+    fn exact_and_needed_sizes_are_sufficient_when_typed_back() {
+        assert_eq!([1120 << 30, 1 << 40, (1 << 40) + 1].map(at_least), ["1.1 TB", "1 TB", "1.01 TB"]);
+
+        let round = (0..54).flat_map(|shift| (1..1_100_u64).step_by(7).map(move |number| number << shift));
+        for amount in round.flat_map(|amount| [amount - 1, amount, amount + 1]).chain([u64::MAX]) {
+            assert_eq!(bytes(&exact(amount)), Ok(amount));
+            let advised = bytes(&at_least(amount)).unwrap();
+            assert!(advised >= amount && advised - amount <= amount / 100 + 1, "{amount}: {advised}");
+        }
     }
 
     #[test]

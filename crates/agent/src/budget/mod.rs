@@ -15,7 +15,7 @@ use quartermaster_client::ClientError;
 use quartermaster_core::domain::gate::agent::MAX_GATES;
 use quartermaster_core::domain::name::is_name;
 use quartermaster_types::api::{self as api, EnforcedGate, Headroom, MAX_HEADROOM_SLAVES, QuotaState, Timestamp};
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::{exact, human};
 
 use crate::budget::record::{Entries, GateState, Record};
 use crate::config::gate::GateConfig;
@@ -283,7 +283,7 @@ impl Budget {
             if self.logged.get(pool).copied().unwrap_or(QuotaState::Ok) == usage.state {
                 continue;
             }
-            let (used, quota) = (human(usage.used_bytes), human(usage.quota_bytes));
+            let (used, quota) = (human(usage.used_bytes), exact(usage.quota_bytes));
             match usage.state {
                 QuotaState::Near => tracing::warn!(pool, used, quota, resets, "the pool is near its quota"),
                 QuotaState::Over => tracing::warn!(pool, used, quota, resets, "the pool is over its quota"),

@@ -52,10 +52,21 @@ impl Call {
         text: &str,
         body: &[u8],
     ) -> Result<(Reply, LicenseId), ApiError> {
+        self.submit_license(dialect, text, body, Command::InstallLicense).await
+    }
+
+    /// Like [`Call::install_license`], but submits the command that `command` makes of the verified license.
+    pub(super) async fn submit_license(
+        &mut self,
+        dialect: &'static str,
+        text: &str,
+        body: &[u8],
+        command: impl FnOnce(Box<License>) -> Command + Send,
+    ) -> Result<(Reply, LicenseId), ApiError> {
         let result = match self.read_license(text).await {
             Ok(license) => {
                 let id = license.id;
-                self.submit(Command::InstallLicense(Box::new(license)), body).await.map(|reply| (reply, id))
+                self.submit(command(Box::new(license)), body).await.map(|reply| (reply, id))
             }
             Err(error) => Err(error),
         };

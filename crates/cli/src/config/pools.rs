@@ -56,6 +56,7 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let mut steps: Vec<Step> =
         deleted.map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete_pool(name))).collect();
     let max_stacks: Names = end.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
+    let mut leaving_max = Vec::new();
     let mut taking = Vec::new();
     for (name, later) in &end {
         let before = get(found, name).filter(|pool| stays(name, pool));
@@ -65,14 +66,30 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         let lists_slaves = get(&goal.wanted.pools, name).is_some_and(|pool| pool.slaves.is_some());
         let slaves = before.filter(|_| !lists_slaves).map_or(&later.slaves, |before| &before.slaves).clone();
         let later = &Pool { slaves, ..later.clone() };
-        let between = before.map(|before| least(before, later, max_stacks.contains(later.stack())));
-        steps.extend(between.as_ref().and_then(|between| step(name, before, between)));
+        let passes_max = before.is_some_and(Pool::is_max) && !later.is_max() && max_stacks.contains(later.stack());
+        let room = passes_max.then(|| room_after_shrinking(goal, &end, later.stack()));
+        let between = before.map(|before| least(before, later, room));
+        let phase = if passes_max { &mut leaving_max } else { &mut steps };
+        phase.extend(between.as_ref().and_then(|between| step(name, before, between)));
         taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
     }
+    steps.extend(leaving_max);
+
     // The cluster refuses MAX once no quota is left, so that pool goes first.
     taking.sort_by_key(|(is_sized, _)| *is_sized);
     steps.extend(taking.into_iter().map(|(_, step)| step));
     Ok(steps)
+}
+
+/// Returns the unallocated quota of a stack once its pools have shrunk. A pool that is to get `MAX` still has its size.
+fn room_after_shrinking(goal: Goal<'_>, end: &Pools<'_>, stack: &str) -> u64 {
+    let mut room = goal.found.stacks.get(stack).copied().unwrap_or_default();
+    for (name, later) in end.iter().filter(|(_, later)| later.stack() == stack) {
+        let before = get(&goal.found.config.pools, name).filter(|before| before.stack == later.stack);
+        let size = before.map_or(0, Pool::sized);
+        room = room.saturating_sub(if later.is_max() { size } else { size.min(later.sized()) });
+    }
+    room
 }
 
 fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
@@ -81,9 +98,11 @@ fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
 }
 
 /// Returns a pool after it has released the quota and slaves that it loses. If it gains nothing, that is its final state.
-fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
+/// `room` is the quota that is available to it, if it passes `MAX` on to another pool.
+fn least(before: &Pool, later: &Pool, room: Option<u64>) -> Pool {
     let quota = match (before.is_max(), later.is_max()) {
-        (true, false) if has_max => Some(Quota::Bytes(0)),
+        (true, false) if room.is_some_and(|room| later.sized() <= room) => later.quota,
+        (true, false) if room.is_some() => Some(Quota::Bytes(0)),
         (false, false) if later.sized() < before.sized() => later.quota,
         // The pools that grow need what it releases, and their steps come later.
         _ => before.quota,
@@ -93,7 +112,7 @@ fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
 
     // The temporary quota of zero is not a budget, so it must not close the pool's gate.
     if before.is_max() && !least.is_max() && before.warn_only.is_some() {
-        least.warn_only = Some(true);
+        least.warn_only = if least.quota == later.quota { later.warn_only } else { Some(true) };
     }
     if (&least.quota, &least.slaves) == (&later.quota, &later.slaves) { later.clone() } else { least }
 }

@@ -24,7 +24,7 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
             continue;
         }
         // A licensed type exists as long as its licenses do, so pruning only resets its rules.
-        steps.extend(rule_steps(name, before, &defaults));
+        steps.extend(rule_steps(name, before, &defaults, 0));
         steps.extend(before.source.as_ref().map(|_| bindings::removal(name)));
     }
     steps.extend(bindings::steps(goal)?);
@@ -33,12 +33,16 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         let before = get(found, name).or(wanted.source.as_ref().map(|_| &defaults)).ok_or_else(missing)?;
         check(goal, name, (before, wanted))?;
         check_references(goal, name, before, wanted)?;
-        steps.extend(rule_steps(name, before, wanted));
+
+        // The size of a bound type can change at any time, so the plan does not rely on it.
+        let is_bound = before.source.is_some() || wanted.source.is_some();
+        let licensed = goal.found.seats.get(name).copied().filter(|_| !is_bound).unwrap_or(0);
+        steps.extend(rule_steps(name, before, wanted, licensed));
     }
     Ok(steps)
 }
 
-fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType) -> Vec<Step> {
+fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -> Vec<Step> {
     let rules = SeatType {
         reserve: None,
         source: None,
@@ -50,7 +54,7 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType) -> Vec<Step> {
     let mut steps =
         Vec::from_iter(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
     if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
-        steps.extend(reservations(name, before, wanted));
+        steps.extend(reservations(name, before, wanted, licensed));
     }
     steps
 }
@@ -72,12 +76,22 @@ fn request(name: &str, rules: &SeatType) -> Request {
     Request::set_seat_rules(name, &changes)
 }
 
-/// Returns the steps for reservations, with those that shrink first.
-fn reservations(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<String, u64>) -> Vec<Step> {
+/// Returns the steps for reservations. If the `licensed` seats allow it, those that grow come first, because the queue
+/// would otherwise take the seats that are moved from one reservation to another.
+fn reservations(
+    name: &str,
+    before: &BTreeMap<String, u64>,
+    wanted: &BTreeMap<String, u64>,
+    licensed: u64,
+) -> Vec<Step> {
     let seats = |all: &BTreeMap<String, u64>, whom: &str| all.get(whom).copied().unwrap_or_default();
     let mut whose: Vec<&String> =
         before.keys().chain(wanted.keys().filter(|whom| !before.contains_key(*whom))).collect();
-    whose.sort_by_key(|whom| seats(wanted, whom) > seats(before, whom));
+
+    let peak = whose.iter().map(|whom| seats(before, whom).max(seats(wanted, whom))).fold(0, u64::saturating_add);
+    let grows_first = peak <= licensed && whose.len() <= MAX_RESERVATIONS;
+    whose.sort_by_key(|whom| (seats(wanted, whom) > seats(before, whom)) != grows_first);
+
     let step = |whom: &String| {
         let [old, new] = [before, wanted].map(|all| json!({ format!("reserve {whom}"): seats(all, whom) }));
         Step::towards((Kind::Seats, name), (Some(&old), &new), || {
@@ -160,4 +174,18 @@ fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn moved_seats_stay_reserved_if_both_reservations_fit() {
+        let before = BTreeMap::from([("user:ann".to_owned(), 2)]);
+        let wanted = BTreeMap::from([("user:bob".to_owned(), 2)]);
+
+        assert_eq!(reservations("sim", &before, &wanted, 4)[0].changes[0].field, "reserve user:bob");
+        assert_eq!(reservations("sim", &before, &wanted, 3)[0].changes[0].field, "reserve user:ann");
+    }
 }

@@ -50,7 +50,7 @@ impl TryFrom<Value> for Quota {
         if as_flag(&value).trim().eq_ignore_ascii_case("max") {
             return Ok(Quota::Max);
         }
-        quantity::bytes(&as_flag(&value))
+        crate::warnings::parse_size(&as_flag(&value))
             .map(Quota::Bytes)
             .map_err(|_reason| "expected a size such as \"50GB\", or \"MAX\"".to_owned())
     }

@@ -9,26 +9,27 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Cluster, Key, License, LicenseState, Page, Refusal, Term};
+use quartermaster_client::types::{Cluster, Key, License, LicenseState, Page, Refusal, Term, Timestamp};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::name::is_name;
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, is_name};
 use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing;
-use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::claims::{Bound, ClaimsFile, parse_time};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
-use quartermaster_types::quantity::{self, counted, human};
+use quartermaster_types::quantity::{self, counted, exact};
 use serde_json::{Map, Value, json};
 
+use super::{install_request, shrinking};
 use crate::print::{self, Field, Kind, plain};
-use crate::{Context, Exit, Failure, Response, blocking, files, key, now};
+use crate::{Context, Exit, Failure, Response, blocking, files, key, now, warnings};
 
 /// The owner of every license that this command issues. Licenses with another owner are never replaced.
 const OWNER: &str = "self-issued";
 const KEY_FILE: &str = "issuer.pem";
-const KEY_LABEL: &str = "license issue";
 /// The stack that a quota is added to, and its license group.
 const STACK: &str = "enterprise";
 const GROUP: &str = "Enterprise";
@@ -36,7 +37,7 @@ const GROUP: &str = "Enterprise";
 const EXAMPLES: &str = "\
 Examples:
   quartermaster license issue --seats sim=4
-  quartermaster license issue --quota 100GB
+  quartermaster license issue --quota 100GB --expires 2030-12-31
   quartermaster license issue --seats sim=6,cad=2 --dry-run
 
 Running the command again sets the new amount; it does not add to the previous one.
@@ -53,10 +54,21 @@ pub(crate) struct Issue {
     seats: Vec<Amount>,
     /// Daily volume, such as 100GB (in powers of 1024)
     #[arg(long, group = "amount", value_name = "BYTES", value_parser = parse_quota)]
-    quota: Option<Amount>,
+    quota: Option<Quota>,
+    /// Last valid day in UTC, an RFC 3339 time, or never [default: that of the current license, or never]
+    #[arg(long, value_name = "DATE", value_parser = parse_expiry)]
+    expires: Option<Moment>,
     /// Sign with this existing private key instead of the one in the configuration directory
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
+}
+
+/// The value of `--quota`.
+#[derive(Debug, Clone)]
+struct Quota {
+    amount: Amount,
+    /// True if the unit was probably forgotten.
+    lacks_unit: bool,
 }
 
 /// The entitlement of one self-issued license.
@@ -69,13 +81,16 @@ enum Amount {
 /// A requested amount, with the self-issued licenses that are already installed for it.
 struct Target<'a> {
     amount: Amount,
+    expires: Option<Timestamp>,
     previous: Vec<&'a License>,
 }
 
 /// A signed license that is ready to be installed.
 struct Signed<'a> {
     document: String,
-    /// Previous licenses that the cluster does not remove by itself, because they belong to another series.
+    /// The ids of the licenses that are removed by the same write.
+    replaced: Vec<String>,
+    /// The licenses that need a separate write, because the cluster's rules are older than version 9.
     to_remove: Vec<&'a License>,
 }
 
@@ -92,7 +107,11 @@ struct Issuer {
 
 impl Issue {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let amounts: Vec<Amount> = self.quota.into_iter().chain(self.seats).collect();
+        if let Some(quota) = self.quota.as_ref().filter(|quota| quota.lacks_unit) {
+            context.client.confirm_if_signed_in(&format!("issue only {}?", quota.amount.describe()), false)?;
+        }
+
+        let amounts: Vec<Amount> = self.quota.map(|quota| quota.amount).into_iter().chain(self.seats).collect();
         let mut labels = BTreeSet::new();
         if let Some(Amount::Seats(name, _)) = amounts.iter().find(|amount| !labels.insert(amount.label())) {
             return Err(Failure::usage(format!("seat type {name} is specified more than once")));
@@ -101,7 +120,7 @@ impl Issue {
         let _lock =
             if self.key.is_none() && !context.client.is_dry_run() { Some(lock_config_dir().await?) } else { None };
         let installed = Response::<Page<License>>::to(Request::get(["licenses"]).query("all", true), &client).await?;
-        let targets = amounts.into_iter().map(|amount| Target::new(amount, &installed.items));
+        let targets = amounts.into_iter().map(|amount| Target::new(amount, self.expires, &installed.items));
         let targets = targets.collect::<Result<Vec<_>, Failure>>()?;
 
         let mut issuer = None;
@@ -126,6 +145,7 @@ impl Issue {
             } else {
                 let signed = signed.next().expect("every changed target was signed");
                 let was_trusted = issuer.as_ref().is_some_and(|issuer| issuer.was_trusted);
+                target.warn_about_pools(&client, &installed.items).await;
                 let license = target.install(context, &client, signed, was_trusted).await?;
                 (if target.previous.is_empty() { "created" } else { "replaced" }, license)
             };
@@ -162,7 +182,7 @@ impl Amount {
 
     fn describe_number(&self, number: u64) -> String {
         match self {
-            Amount::Quota(_) => format!("{} per day", human(number)),
+            Amount::Quota(_) => format!("{} per day", exact(number)),
             Amount::Seats(name, _) => format!("{} of {}", counted(number, "seat"), plain(name)),
         }
     }
@@ -184,7 +204,7 @@ impl Amount {
 }
 
 impl<'a> Target<'a> {
-    fn new(amount: Amount, installed: &'a [License]) -> Result<Target<'a>, Failure> {
+    fn new(amount: Amount, expires: Option<Moment>, installed: &'a [License]) -> Result<Target<'a>, Failure> {
         // A vendor's program rejects every seat of its type once a foreign license contributes to that type.
         let is_site_bound = |license: &&License| license.terms.iter().any(|term| matches!(term, Term::Program { .. }));
         if let Amount::Seats(name, _) = &amount
@@ -193,14 +213,25 @@ impl<'a> Target<'a> {
             let message = format!("cannot issue seats of {name}: a vendor licenses this seat type for its own program");
             return Err(Failure::refused(message).hint("ask the vendor for more seats, or choose another type name"));
         }
-        let previous = installed.iter().filter(|license| amount.is_self_issued(license)).collect();
-        Ok(Target { amount, previous })
+
+        let previous: Vec<&License> = installed.iter().filter(|license| amount.is_self_issued(license)).collect();
+        // Changing only the amount must not cancel the renewal reminder.
+        let unexpired = previous.iter().find(|license| license.state != LicenseState::Expired);
+        let expires: Option<Timestamp> = match expires {
+            Some(given) => given.unless_never(),
+            None => unexpired.and_then(|license| license.expires),
+        };
+        Ok(Target { amount, expires, previous })
     }
 
-    /// Returns the installed license if it already grants exactly the requested amount.
+    /// Returns the installed license if it already grants exactly the requested amount, with the same expiry.
     fn current(&self) -> Option<&'a License> {
         match self.previous[..] {
-            [license] if self.amount.granted_by([license]) == self.amount.number() => Some(license),
+            [license]
+                if self.amount.granted_by([license]) == self.amount.number() && license.expires == self.expires =>
+            {
+                Some(license)
+            }
             _ => None,
         }
     }
@@ -219,6 +250,9 @@ impl<'a> Target<'a> {
         claims.insert("owner".to_owned(), OWNER.into());
         // This machine's clock may be ahead of the cluster's, and the license has to be valid immediately.
         claims.insert("starts".to_owned(), cluster.time.to_string().into());
+        if let Some(expires) = self.expires {
+            claims.insert("expires".to_owned(), expires.to_string().into());
+        }
         if has_series {
             claims.insert("issue".to_owned(), (predecessor.map_or(0, |license| issue_number(license)) + 1).into());
         }
@@ -227,9 +261,14 @@ impl<'a> Target<'a> {
             Amount::Seats(name, count) => claims.insert("seats".to_owned(), json!([{ "type": name, "count": count }])),
         };
         let document = signing::sign(Format::Native, &issuer.key, ClaimsFile(claims), now())?;
+
+        if cluster.rules.replaces_licenses() {
+            let replaced = self.previous.iter().map(|license| license.id.clone()).collect();
+            return Ok(Signed { document, replaced, to_remove: Vec::new() });
+        }
         let is_superseded = |license: &License| predecessor.is_some_and(|predecessor| predecessor.id == license.id);
         let to_remove = self.previous.iter().copied().filter(|license| !is_superseded(license)).collect();
-        Ok(Signed { document, to_remove })
+        Ok(Signed { document, replaced: Vec::new(), to_remove })
     }
 
     /// Installs the license and returns the node's response, which is null if a dry run cannot be sent.
@@ -240,12 +279,22 @@ impl<'a> Target<'a> {
         signed: Signed<'_>,
         was_trusted: bool,
     ) -> Result<Value, Failure> {
-        let request = Request::install_license(signed.document);
+        let request = install_request(signed.document.into_bytes(), &signed.replaced);
         let mut summary = format!("{} as license {}", self.amount.describe(), plain(&self.amount.label()));
+        if let Some(expires) = self.expires {
+            summary += &format!(", valid until {expires}");
+        }
         let before = self.amount.granted_by(self.previous.iter().copied());
         if before > 0 {
             summary += &format!(", replacing {}", self.amount.describe_number(before));
         }
+        if !signed.to_remove.is_empty() {
+            warnings::warn(
+                "until the cluster is upgraded, the old and the new license briefly count together, so waiting jobs \
+                 may get more seats than either allows",
+            );
+        }
+
         if context.client.is_dry_run() {
             // A node previews one write at a time, so its preview is only correct if no other write is needed.
             let can_preview = was_trusted && signed.to_remove.is_empty();
@@ -269,9 +318,22 @@ impl<'a> Target<'a> {
         Ok(license)
     }
 
+    /// Warns if a smaller quota affects pools.
+    async fn warn_about_pools(&self, client: &Client, installed: &[License]) {
+        let Amount::Quota(bytes) = self.amount else { return };
+        let total = self.granted_by_others(installed).saturating_add(bytes);
+        if total < self.amount.granted_by(installed) {
+            shrinking::warn_about_pools(client, STACK, total).await;
+        }
+    }
+
+    fn granted_by_others(&self, installed: &[License]) -> u64 {
+        self.amount.granted_by(installed.iter().filter(|license| !self.amount.is_self_issued(license)))
+    }
+
     /// Reports the total if licenses from other issuers add to the amount.
     fn note_other_licenses(&self, context: &Context, installed: &[License]) {
-        let others = self.amount.granted_by(installed.iter().filter(|license| !self.amount.is_self_issued(license)));
+        let others = self.granted_by_others(installed);
         if others > 0 {
             let total = self.amount.describe_number(others.saturating_add(self.amount.number()));
             context.out.say(&format!("including other licenses, the total is {total}"));
@@ -310,9 +372,9 @@ impl Issuer {
 
     /// Checks the caller's rights, saves a new key, and makes the cluster trust the key.
     async fn prepare(&self, context: &Context, client: &Client) -> Result<(), Failure> {
-        let rights = client.whoami().await?.rights;
+        let caller = client.whoami().await?;
         let require = |right: Right, action: &str| {
-            if rights.iter().any(|name| name == right.name()) {
+            if caller.rights.iter().any(|name| name == right.name()) {
                 return Ok(());
             }
             Err(Failure::new(Exit::NotAllowed, format!("{action} requires the `{}` permission", right.name())))
@@ -337,7 +399,8 @@ impl Issuer {
         if dry_run {
             context.out.say("would trust the signing key");
         } else {
-            client.send(key::trust_request(&self.public.trusted(KEY_LABEL.into()))).await?;
+            let label: String = format!("license issue by {}", caller.username).chars().take(MAX_NAME_CHARS).collect();
+            client.send(key::trust_request(&self.public.trusted(label.into()))).await?;
             context.out.say(&format!("trusted key {}", self.public.id()));
         }
         Ok(())
@@ -394,12 +457,20 @@ fn parse_seats(text: &str) -> Result<Amount, String> {
     if !is_name(name) {
         return Err("a seat type must have 1 to 100 characters, without `/` or control characters".to_owned());
     }
-    let count = count.trim().parse().map_err(|_invalid| "the count must be a whole number, as in sim=4")?;
+    let count = quantity::count::<u64>(count).map_err(|error| error.to_string())?;
     non_zero(Amount::Seats(name.to_owned(), count))
 }
 
-fn parse_quota(text: &str) -> Result<Amount, String> {
-    non_zero(Amount::Quota(quantity::bytes(text).map_err(|error| error.to_string())?))
+fn parse_quota(text: &str) -> Result<Quota, String> {
+    let bytes = warnings::parse_size(text).map_err(|error| error.to_string())?;
+    Ok(Quota { amount: non_zero(Amount::Quota(bytes))?, lacks_unit: quantity::missing_unit_warning(text).is_some() })
+}
+
+fn parse_expiry(text: &str) -> Result<Moment, &'static str> {
+    if text.trim().eq_ignore_ascii_case("never") {
+        return Ok(NEVER);
+    }
+    parse_time(text, Bound::Last).map(Moment).ok_or("expected a date such as 2030-12-31, an RFC 3339 time, or never")
 }
 
 fn non_zero(amount: Amount) -> Result<Amount, String> {

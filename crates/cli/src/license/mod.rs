@@ -1,6 +1,7 @@
 //! `license`: signs and inspects licenses offline, and manages a cluster's installed licenses.
 
 mod issue;
+mod shrinking;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ use quartermaster_client::{Client, Request, types};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::{Map, hex};
+use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
 use quartermaster_core::signing::vendor::VendorLicense;
@@ -78,9 +80,9 @@ pub(super) enum LicenseCommand {
         files: Vec<PathBuf>,
         #[command(flatten)]
         replay: Replay,
-        /// With --replay, simulate replacing this installed license with the new one
-        #[arg(long, value_name = "ID", requires = "replay")]
-        instead_of: Option<String>,
+        /// Remove this installed license in the same step, so that the two never count together (repeatable)
+        #[arg(long, value_name = "ID")]
+        instead_of: Vec<String>,
     },
     /// Create a built-in license, which does not require an issuer
     Grant {
@@ -140,7 +142,7 @@ const COLUMNS: [Field; 8] = [
     ("FORMAT", pointer!(License.format), Kind::Plain),
     ("STATE", pointer!(License.state), Kind::Plain),
     ("STACK", volume!(stack), Kind::Plain),
-    ("QUOTA", volume!(quota_bytes), Kind::Bytes),
+    ("QUOTA", volume!(quota_bytes), Kind::ExactBytes),
     ("STARTS", pointer!(License.starts), Kind::Plain),
     ("EXPIRES", pointer!(License.expires), Kind::Plain),
 ];
@@ -160,7 +162,7 @@ const FIELDS: [Field; 19] = [
     ("Installed", pointer!(License.installed), Kind::Time),
     ("Group", volume!(group), Kind::Plain),
     ("Stack", volume!(stack), Kind::Plain),
-    ("Quota", volume!(quota_bytes), Kind::Bytes),
+    ("Quota", volume!(quota_bytes), Kind::ExactBytes),
     ("Max violations", volume!(max_violations), Kind::Plain),
     ("Window in days", volume!(window_days), Kind::Plain),
     ("Features", volume!(features), Kind::Plain),
@@ -186,7 +188,7 @@ impl LicenseCommand {
             LicenseCommand::Add { files, replay, instead_of } if replay.is_requested() => {
                 replay_with(context, &files, replay, instead_of).await
             }
-            LicenseCommand::Add { files, .. } => add(context, files).await,
+            LicenseCommand::Add { files, instead_of, .. } => add(context, files, instead_of).await,
             LicenseCommand::Grant { grant } => {
                 let request = Request::grant_license(&types::GrantRequest { grant });
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
@@ -370,14 +372,19 @@ fn terms(license: &License) -> Vec<types::Term> {
     license.terms.iter().map(term).collect()
 }
 
-async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
+async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) -> Result<(), Failure> {
+    if files.len() > 1 && !instead_of.is_empty() {
+        return Err(Failure::usage("--instead-of accepts only one license file"));
+    }
     let dry_run = context.client.is_dry_run();
     let client = context.client.connect()?;
+    let replaced = replaced_ids(&client, instead_of).await?;
+
     let bar = print::bar(files.len() as u64, "installing");
     let mut added = Vec::new();
     let mut failed: Vec<(PathBuf, Failure)> = Vec::new();
     for file in files {
-        match add_one(&client, &file, dry_run).await {
+        match add_one(&client, &file, &replaced, dry_run).await {
             Ok(license) => added.push(license),
             // The other files may still be valid. Any other kind of failure would affect them too.
             Err(failure) if matches!(failure.exit, Exit::Refused | Exit::Usage) => failed.push((file, failure)),
@@ -400,10 +407,14 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
     for license in &added {
         let verb = if dry_run { "would add" } else { "added" };
         context.out.say(&format!("{verb} {}", summary(license)));
+        for id in &replaced {
+            context.out.say(&format!("{} license {id}", if dry_run { "would remove" } else { "removed" }));
+        }
     }
     if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
         // The licenses are already installed, so do not fail if this user may not list the others.
-        let installed = client.licenses().await.unwrap_or_default();
+        let mut installed = client.licenses().await.unwrap_or_default();
+        installed.retain(|license| !replaced.contains(&license.id));
         let warnings: BTreeSet<String> = added.iter().flat_map(|new| license_mix::warnings(new, &installed)).collect();
         warnings.iter().for_each(|warning| print::say(warning));
     }
@@ -420,25 +431,53 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
     }
 }
 
+/// Resolves the values of `--instead-of`, and checks that the cluster can replace licenses.
+async fn replaced_ids(client: &Client, names: Vec<String>) -> Result<Vec<String>, Failure> {
+    // An older node would only respond that the route does not exist.
+    if !names.is_empty() && client.cluster().await.is_ok_and(|cluster| !cluster.rules.replaces_licenses()) {
+        return Err(Failure::refused("replacing a license in one step requires a cluster upgrade")
+            .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
+    }
+
+    let mut ids = Vec::new();
+    for name in names {
+        ids.push(labels::license(client, name).await?);
+    }
+    Ok(ids)
+}
+
+/// Returns the request that installs a license, instead of the `replaced` ones if there are any.
+fn install_request(document: Vec<u8>, replaced: &[String]) -> Request {
+    if replaced.is_empty() { Request::install_license(document) } else { Request::replace_licenses(replaced, document) }
+}
+
 /// Replays past usage with an additional license, or with one that replaces another.
 async fn replay_with(
     context: &Context,
     files: &[PathBuf],
     replay: Replay,
-    instead_of: Option<String>,
+    instead_of: Vec<String>,
 ) -> Result<(), Failure> {
     let [file] = files else { return Err(Failure::usage("--replay accepts only one license file")) };
     let client = context.client.connect()?;
-    let mut request = Request::install_license(files::read(file, MAX_DOCUMENT_BYTES)?);
-    if let Some(id) = instead_of {
-        request = request.query("instead_of", labels::license(&client, id).await?);
-    }
+    let document = files::read(file, MAX_DOCUMENT_BYTES)?;
+    let request = if let [name] = instead_of.as_slice() {
+        // Unlike a real replacement, this also works on older nodes and for a license that starts later.
+        Request::install_license(document).query("instead_of", labels::license(&client, name.clone()).await?)
+    } else {
+        install_request(document, &replaced_ids(&client, instead_of).await?)
+    };
     replay.send(context, client, request, |_| Ok(())).await
 }
 
-async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Response<types::License>, Failure> {
+async fn add_one(
+    client: &Client,
+    file: &std::path::Path,
+    replaced: &[String],
+    dry_run: bool,
+) -> Result<Response<types::License>, Failure> {
     let document = files::read(file, MAX_DOCUMENT_BYTES)?;
-    let mut request = Request::install_license(document);
+    let mut request = install_request(document, replaced);
     // Version 0.1 supports a dry run only through this parameter.
     if dry_run {
         request = request.query("dry_run", true);

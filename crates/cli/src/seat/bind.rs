@@ -5,6 +5,7 @@ use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{Holding, NewSeatBinding, Page, Source, SourceHolder};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::seat::binding::UNIT;
+use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::{TYPE, TYPES};
@@ -49,7 +50,7 @@ pub(crate) struct Bind {
     #[arg(long, value_name = "NAME")]
     feature: String,
     /// Number of seats to leave free for users who check out between two readings
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = quantity::count::<u64>)]
     spare: u64,
     /// Reservation of the server that all jobs can use, as `source holders` lists it (repeatable); '' removes them
     #[arg(long = "reservation", value_name = "NAME")]

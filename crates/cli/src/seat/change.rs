@@ -7,6 +7,7 @@ use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::SeatRulesChanges;
 use quartermaster_types::duration::millis;
+use quartermaster_types::quantity;
 
 use super::bind;
 use crate::list::{Names, all, names};
@@ -30,10 +31,10 @@ pub(crate) struct Rules {
     #[arg(long, conflicts_with = "deny")]
     deny_nobody: bool,
     /// Maximum number of seats and queue entries per user; 0 for no limit
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = quantity::count::<u32>)]
     per_user: Option<u32>,
     /// Maximum number of seats and queue entries per address; 0 for no limit
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = quantity::count::<u32>)]
     per_address: Option<u32>,
     /// Queue priority from 1 to 255, such as user:ann=9; can be repeated
     #[arg(long = "priority", value_name = "FOR=N", value_parser = priorities)]
@@ -45,7 +46,7 @@ pub(crate) struct Rules {
     #[arg(long = "place", value_name = "TIME", value_parser = warnings::parse_duration)]
     queue_lease: Option<Duration>,
     /// Maximum number of seats that can be borrowed at once; 0 disables borrowing
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = quantity::count::<u64>)]
     borrow_seats: Option<u64>,
     /// Maximum time for which a seat can be borrowed
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
@@ -92,6 +93,7 @@ fn priorities(text: &str) -> Result<Vec<(String, u8)>, String> {
 
 fn priority(text: &str) -> Result<(String, u8), String> {
     let (who, number) = text.rsplit_once('=').ok_or("expected FOR=N, such as user:ann=9")?;
-    let number = number.parse::<u8>().map_err(|_no_number| "the priority must be between 1 and 255".to_owned())?;
+    let number = quantity::count::<u8>(number)
+        .map_err(|_no_number| "the priority must be between 1 and 255, without a sign".to_owned())?;
     Ok((who.to_owned(), number))
 }

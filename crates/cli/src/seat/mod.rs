@@ -16,6 +16,7 @@ use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_types::duration::millis;
+use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::print::{Field, Kind};
@@ -103,6 +104,7 @@ pub(super) enum SeatCommand {
         #[arg(value_name = "FOR")]
         principal: String,
         /// Number of seats; 0 removes the reservation
+        #[arg(value_parser = quantity::count::<u64>)]
         seats: u64,
     },
     /// Change the access rules, limits and leases of a seat type; omitted options stay unchanged

@@ -158,6 +158,11 @@ writes! {
         Request::post(["licenses"]).body("text/plain; charset=utf-8", document)
     }
 
+    /// Installs a license and removes those with these ids, in one step. Requires rules version 9.
+    fn replace_licenses(ids: &[String], document: impl Into<Bytes>) -> License {
+        Request::post(["licenses", ids.join(",").as_str(), "replace"]).body("text/plain; charset=utf-8", document)
+    }
+
     /// Removes a license. It can be installed again later.
     fn remove_license(id: &str) {
         Request::delete(["licenses", id])

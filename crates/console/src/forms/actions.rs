@@ -116,12 +116,22 @@ const LICENSES: &[Action] = &[
     Action {
         subject: LICENSE,
         fields: &[LICENSE_FILE],
-        effect: "Choose the license that replaces this one. The preview shows what changes when it starts, and how \
+        effect: "Choose the license that follows this one. The preview shows what changes when it starts, and how \
             recent days would have looked with only the new license. The old license stays valid until it expires.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
         ..action("renew-license", "Renew license", "Renew", "installLicense")
+    },
+    Action {
+        subject: LICENSE,
+        fields: &[LICENSE_FILE],
+        effect: "The new license is installed and this one is removed in a single step, so they never count together. \
+            For a license that starts later, use Renew.",
+        confirm: Confirm::Preview,
+        replays: true,
+        body: |_, fields| plain(&fields["text"]),
+        ..action("replace-license", "Replace license", "Replace", "replaceLicense")
     },
     Action {
         subject: LICENSE,

@@ -96,6 +96,8 @@ impl Field {
     pub(super) fn parse(&self, values: &Values) -> Result<Value> {
         let typed = values.get(self.name);
         let text = typed.trim();
+        // A pool's quota is a text field, because it can also be MAX.
+        let is_size = self.kind == Kind::Bytes || self.name == "quota";
         let parsed = match self.kind {
             Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull if text.is_empty() => Ok(Value::Null),
             Kind::Document if text.is_empty() => Err("choose a file, or paste its text".to_owned()),
@@ -104,6 +106,9 @@ impl Field {
             }
             Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
             _ if text.is_empty() && self.is_required() => Err("this field is required".to_owned()),
+            _ if is_size && quantity::missing_unit_warning(text).is_some() => {
+                Err(format!("the unit is missing; write {0}B, {0}MB or {0}GB", truncate(text)))
+            }
             Kind::Password if typed != values.get(REPEATED) => Err("the passwords do not match".to_owned()),
             Kind::Password | Kind::Document => Ok(typed.into()),
             Kind::Name
@@ -119,10 +124,9 @@ impl Field {
             }
             Kind::Slaves | Kind::PoolSlaves => Ok(text.lines().map(slaves::id).filter(|id| !id.is_empty()).collect()),
             Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
-            Kind::Number | Kind::NumberOrNull => text
-                .parse::<u32>()
+            Kind::Number | Kind::NumberOrNull => quantity::count::<u32>(text)
                 .map(Value::from)
-                .map_err(|_invalid| format!("`{}` is not a whole number", truncate(text))),
+                .map_err(|_invalid| format!("`{}` is not a whole number without a sign", truncate(text))),
             Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Kind::Span if text == "0" => Ok(0.into()),
             Kind::Span if duration::missing_unit_warning(text).is_some() => {
@@ -229,7 +233,8 @@ pub(crate) async fn pool_control(visit: &Visit, any: bool) -> Control {
     let pools = if all <= Some(MAX_CHOICES) { choices::<Pool>(visit, "pools").await } else { None };
     let Some(pools) = pools else { return Control::Line("text") };
     let choice = |pool: &Pool| {
-        let [used, quota] = [pool.used_bytes, pool.effective_quota_bytes].map(quantity::human);
+        let used = quantity::human(pool.used_bytes);
+        let quota = quantity::exact(pool.effective_quota_bytes);
         Choice::new(&pool.name, &pool.name, &if any { String::new() } else { format!("{used} of {quota} today") })
     };
     let offered = pools.iter().filter(|pool| if any { true } else { !pool.fixed && pool.name != visit.param("name") });

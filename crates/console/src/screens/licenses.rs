@@ -122,7 +122,10 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let page = Page::new("licenses", name(&license))
         .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
-        .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
+        .links(
+            visit
+                .actions(&["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"], id),
+        )
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)));
     let terms = all[name!(License.terms)].as_array().into_iter().flatten();
@@ -170,7 +173,7 @@ fn state(license: &License) -> Cell {
 
 fn gives(visit: &Visit, license: &License) -> Cell {
     let gift = |term: &Term| match term {
-        Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::human(*quota_bytes))),
+        Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
         Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
         Term::Level { level, limit } => Some(format!("{} {level}", limit.map_or("unlimited".to_owned(), grouped))),

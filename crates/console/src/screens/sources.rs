@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{
     self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, WatchedLicense,
-    amount_text,
+    amount_text, limit_text,
 };
 
 use super::features;
@@ -159,7 +159,7 @@ fn expiry(visit: &Visit, license: &SourceLicense) -> Cell {
 fn gives(license: &SourceLicense) -> Cell {
     let Some(amount) = license.amount else { return Cell::text("") };
     let daily = if license.unit == "bytes" { " a day" } else { "" };
-    Cell::text(format!("{}{daily}", amount_text(amount, &license.unit))).amount(amount)
+    Cell::text(format!("{}{daily}", limit_text(amount, &license.unit))).amount(amount)
 }
 
 pub(super) fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {

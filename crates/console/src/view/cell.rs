@@ -114,6 +114,11 @@ impl Cell {
         Cell { exact: format!("{} bytes", grouped(bytes)), ..Cell::figure(quantity::human(bytes)) }.amount(bytes)
     }
 
+    /// Shows a quota or a licensed volume without rounding.
+    pub(crate) fn quota(bytes: u64) -> Cell {
+        Cell { text: quantity::exact(bytes), ..Cell::bytes(bytes) }
+    }
+
     /// Shows the change between two volumes.
     pub(crate) fn change(before: u64, now: u64) -> Cell {
         let sign = if now < before { '−' } else { '+' };
@@ -162,15 +167,17 @@ impl Cell {
     /// Shows used bytes against a quota.
     pub(crate) fn volume(used: u64, quota: u64) -> Cell {
         let exact = format!("{} of {} bytes", grouped(used), grouped(quota));
-        Cell { exact, ..Cell::meter(used, quota, quantity::human) }
+        // Rounding down could make usage that exceeds the quota look smaller than it.
+        let shown = if used > quota { quantity::at_least(used) } else { quantity::human(used) };
+        Cell { exact, ..Cell::meter(used, quota, &format!("{shown} of {}", quantity::exact(quota))) }
     }
 
     /// Shows a count against a total.
     pub(crate) fn share(used: u64, all: u64) -> Cell {
-        Cell::meter(used, all, grouped)
+        Cell::meter(used, all, &format!("{} of {}", grouped(used), grouped(all)))
     }
 
-    fn meter(used: u64, all: u64, unit: fn(u64) -> String) -> Cell {
+    fn meter(used: u64, all: u64, text: &str) -> Cell {
         let percent = (u128::from(used) * 100).checked_div(all.into());
         let (filled, tone) = match percent.unwrap_or(0) {
             _ if used > all => (100, Tone::Bad),
@@ -180,8 +187,7 @@ impl Cell {
         let percent =
             percent.filter(|percent| *percent < 1_000).map(|percent| format!(" · {percent}%")).unwrap_or_default();
         let fullness = i128::from(used) * 1_000_000 / i128::from(all.max(1));
-        Cell { look: Look::Meter(filled, tone), ..Cell::text(format!("{} of {}{percent}", unit(used), unit(all))) }
-            .amount(fullness)
+        Cell { look: Look::Meter(filled, tone), ..Cell::text(format!("{text}{percent}")) }.amount(fullness)
     }
 
     pub(crate) fn days(text: &str, days: Vec<(String, bool)>) -> Cell {
@@ -196,6 +202,7 @@ impl Cell {
     /// Shows any API field, inferring its unit from its name.
     pub(crate) fn field(clock: &Clock, name: &str, value: &Value) -> Cell {
         match (value, value.as_u64()) {
+            (_, Some(bytes)) if name.ends_with("quota_bytes") => Cell::quota(bytes),
             (_, Some(bytes)) if name.ends_with("bytes") => Cell::bytes(bytes),
             (_, Some(ms @ 1..)) if name.ends_with("_ms") => Cell::figure(duration::format(ms)),
             (_, Some(0)) if name == name!(Settings.backup_every_ms) => Cell::figure("never"),

@@ -186,6 +186,11 @@ pub enum Command {
     },
     /// A command about gates or their agents. Requires rules version 9 or later.
     Gate(Box<GateCommand>),
+    /// Installs a verified license and removes others in the same record. Requires rules version 9 or later.
+    InstallInstead {
+        license: Box<License>,
+        replaced: Vec<LicenseId>,
+    },
 }
 
 impl Command {
@@ -218,7 +223,7 @@ impl Command {
             Command::Seat(command) => command.kind(),
             Command::Job(command) => command.kind(),
             Command::SetPolicy { .. } => CommandKind::SetPolicy,
-            Command::ReplaceLicense(_) => CommandKind::ReplaceLicense,
+            Command::ReplaceLicense(_) | Command::InstallInstead { .. } => CommandKind::ReplaceLicense,
             Command::StartGrant(_) => CommandKind::StartGrant,
             Command::RevokeLicense { .. } => CommandKind::RevokeLicense,
             Command::UpgradeRules { .. } => CommandKind::AdoptRules,

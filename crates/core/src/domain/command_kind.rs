@@ -114,7 +114,7 @@ pub enum CommandKind {
     EndJob,
     /// [`Command::SetPolicy`]
     SetPolicy,
-    /// [`Command::ReplaceLicense`]
+    /// [`Command::ReplaceLicense`] and [`Command::InstallInstead`]
     ReplaceLicense,
     /// [`Command::StartGrant`]
     StartGrant,

@@ -91,7 +91,9 @@ impl RefusedRequest {
             }
             Command::TrustKey(key) => RefusedRequest::new(&key.label, &[]),
             Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
-            Command::InstallLicense(license) => RefusedRequest::new(&license.label, &[]),
+            Command::InstallLicense(license) | Command::InstallInstead { license, .. } => {
+                RefusedRequest::new(&license.label, &[])
+            }
             Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
             Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
                 RefusedRequest::new(&hex(license), &[])

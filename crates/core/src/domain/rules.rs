@@ -156,6 +156,8 @@ predicates! {
         requires_history_summaries,
         /// Pools have settings for their gates, and agents check in.
         has_gates,
+        /// One command can install a license and remove others.
+        replaces_licenses,
         /// Slaves can be transient, in which case they are never silent and expire when they are idle.
         has_transient_slaves,
         /// One account can have enough seats and queue entries for a large job array.

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use quartermaster_types::duration;
-use quartermaster_types::quantity::{counted, human};
+use quartermaster_types::quantity::{at_least, counted, exact};
 
 use super::excess::{Excess, exceeded};
 use super::expiry::{Coverage, Loss};
@@ -311,8 +311,8 @@ impl<'a> Cause<'a> {
         let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {
             Cause::PoolOver { pool, quota } => {
-                let used = human(pool.used.on(state.calendar.today));
-                format!("pool {} is over its quota: {used} of {} today", pool.name, human(*quota))
+                let used = at_least(pool.used.on(state.calendar.today));
+                format!("pool {} is over its quota: {used} of {} today", pool.name, exact(*quota))
             }
             Cause::Warnings { pool, most } => {
                 format!("slaves of pool {} have {}", pool.name, counted(*most as u64, "warning"))
@@ -321,8 +321,8 @@ impl<'a> Cause<'a> {
                 format!("pool {} has {} in violation", pool.name, counted(*slaves, "slave"))
             }
             Cause::StackOver(stack) => {
-                let used = human(stack.used.on(state.calendar.today));
-                format!("stack {} is over its quota: {used} of {} today", stack.id, human(stack.quota_bytes))
+                let used = at_least(stack.used.on(state.calendar.today));
+                format!("stack {} is over its quota: {used} of {} today", stack.id, exact(stack.quota_bytes))
             }
             Cause::Expiring(license, losses) => {
                 ending(license, &format!("expires in {}", distance(license)), losses, false)

@@ -96,7 +96,8 @@ pub enum Bound {
 const UNTIL_LAST_SECOND_MS: i64 = (24 * 3_600 - 1) * 1_000;
 
 /// Returns a time in RFC 3339 or a plain date in UTC, in milliseconds since 1970.
-fn parse_time(text: &str, bound: Bound) -> Option<u64> {
+#[must_use]
+pub fn parse_time(text: &str, bound: Bound) -> Option<u64> {
     let text = text.trim();
     let time = chrono::DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis());
     let date = || {

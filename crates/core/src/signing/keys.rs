@@ -92,6 +92,11 @@ impl SigningKey {
             Some(("ENCRYPTED PRIVATE KEY", _)) => {
                 return Err(unreadable("the key is encrypted; decrypt it first: openssl pkcs8 -in KEY -out PLAIN"));
             }
+            Some((label, _)) if label.ends_with("PUBLIC KEY") || label == "CERTIFICATE" => {
+                return Err(unreadable(
+                    "this is a public key; signing needs the private key, usually the file without .pub",
+                ));
+            }
             Some((label, _)) => {
                 let why = format!(
                     "PEM block `{label}` is not a PKCS#8 private key; convert it with: openssl pkcs8 -topk8 -nocrypt"

@@ -339,7 +339,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 9] {
+fn batches() -> [(&'static str, Vec<u8>); 10] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -371,6 +371,7 @@ fn batches() -> [(&'static str, Vec<u8>); 9] {
         batch(binding_commands()),
         batch(crate::gates::sample_commands()),
         batch(crate::surveys::sample_commands()),
+        batch(vec![crate::replacement::instead_of(&["old"], license("new", 5))]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

@@ -19,6 +19,7 @@ mod job_arrays;
 mod oidc;
 mod projection;
 mod properties;
+mod replacement;
 mod restored;
 mod script;
 mod scripts;

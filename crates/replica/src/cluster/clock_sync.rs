@@ -55,6 +55,7 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
         | Command::Seat(_)
         | Command::Job(_)
         | Command::InstallLicense(_)
+        | Command::InstallInstead { .. }
         | Command::RemoveLicense { .. }
         | Command::ReplaceLicense(_)
         | Command::RevokeLicense { .. }

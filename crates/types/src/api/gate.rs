@@ -25,6 +25,10 @@ impl FromStr for Percent {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Percent, Self::Err> {
+        if text.trim_start().starts_with('+') {
+            return Err("expected the new percentage without a sign, such as 98%");
+        }
+
         let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
         match percent.filter(|percent| (0.01..=1_000.0).contains(percent)) {
             Some(percent) => Ok(Percent((percent * 100.0).round() as u64)),

@@ -214,6 +214,12 @@ pub fn amount_text(amount: u64, unit: &str) -> String {
     }
 }
 
+/// Formats a limit or a licensed amount in a meter's unit, without rounding.
+#[must_use]
+pub fn limit_text(limit: u64, unit: &str) -> String {
+    if unit == "bytes" { crate::quantity::exact(limit) } else { amount_text(limit, unit) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::amount_text;

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Desk, OURS, PASSWORD, Pairs, between};
+use super::{BEGIN, ClaimsFile, Desk, Format, Moment, OURS, PASSWORD, Pairs, between, issuer, sign};
 
 const NEW_PASSWORD: Pairs = &[("password", "another password"), ("_repeated", "another password")];
 
@@ -67,6 +67,27 @@ async fn each_action_does_what_it_says() {
     desk.act(&format!("distrust-key?name={key}"), &[("_confirmed", "issuer")]).await;
     desk.get("/ui/licenses").await.is(200, "Signing key is not trusted");
     desk.get("/ui/do/finalize").await.is(200, "Type “test” to confirm");
+}
+
+#[tokio::test]
+async fn a_license_is_replaced_in_one_form() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Extra", "quota": "1GB"})).await;
+    let id = desk.read("licenses?search=Extra").await["items"][0]["id"].as_str().unwrap().to_owned();
+    let claims = ClaimsFile::parse("label = 'Larger'\nquota = '1400GB'").unwrap();
+    let text = sign(Format::Native, &issuer(), claims, Moment(BEGIN)).unwrap();
+
+    desk.act(&format!("replace-license?name={id}"), &[("text", &text)]).await;
+
+    assert_eq!(desk.read("licenses?search=Extra").await["items"], json!([]));
+    desk.get("/ui/licenses").await.is(200, "1400 GB a day");
+}
+
+#[tokio::test]
+async fn a_small_quota_needs_a_unit() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/edit-pool?name=web").await;
+    assert!(desk.send(&form, &[("quota", "200")]).await.text.contains("the unit is missing"));
 }
 
 #[tokio::test]

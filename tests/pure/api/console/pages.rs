@@ -33,7 +33,7 @@ async fn every_link_works_and_names_are_escaped() {
         desk.install(json!({"label": name, "owner": name, "quota": 1})).await;
         let pool = [
             ("name", name),
-            ("quota", "1"),
+            ("quota", "1B"),
             ("slaves", name),
             ("description", "</textarea><script>"),
             ("_reason", name),

@@ -192,6 +192,12 @@ pub static ROUTES: &[Route] = &[
     async_route("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
         .operation("removeLicense", "Remove a license")
         .query(&["replay"]),
+    async_route("POST", "/api/v1/licenses/{id}/replace", INSTALL_LICENSES, |call| Box::pin(license::replace(call)))
+        .operation("replaceLicense", "Install a license instead of this one; separate several ids with commas")
+        .query(&["replay"])
+        .request(Shape::License)
+        .response(one::<schema::License>())
+        .statuses(CREATED),
     async_route("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
         .operation(
             "revokeLicense",

@@ -5,7 +5,7 @@ use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::{exact, human};
 
 use super::days::Period;
 use super::table::Table;
@@ -101,6 +101,7 @@ fn section(table: &Table) -> Section<'_> {
             || (matches!(name, "used" | "recorded" | "licensed" | "over") && row[2] == "bytes");
         let is_bad = matches!(name, "over_bytes" | "days_over" | "true_denials") && text != "0";
         let text = match (name, text.parse()) {
+            ("amount" | "licensed" | "quota_bytes", Ok(bytes)) if is_bytes => exact(bytes),
             (_, Ok(bytes)) if is_bytes => human(bytes),
             ("license", _) => text.chars().take(ID_DIGITS).collect(),
             ("unit", _) => text.trim_start_matches("bytes ").to_owned(),

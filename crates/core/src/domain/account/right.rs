@@ -46,6 +46,7 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::ChangeSchedule { .. } => Needs::Right(Right::ManageCluster),
         Command::TrustKey(_) | Command::DistrustKey { .. } => Needs::Right(Right::ManageTrust),
         Command::InstallLicense(_)
+        | Command::InstallInstead { .. }
         | Command::RemoveLicense { .. }
         | Command::ReplaceLicense(_)
         | Command::StartGrant(_)

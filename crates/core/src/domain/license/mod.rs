@@ -9,6 +9,7 @@ pub mod in_force;
 pub mod issuer_key;
 pub mod outlook;
 pub mod program;
+pub(super) mod replacement;
 pub mod revocation;
 pub mod stack;
 pub mod state;
@@ -425,21 +426,35 @@ pub(super) fn remove(state: &State, id: &LicenseId) -> Result<Vec<Event>, Refusa
     let Some(license) = state.licensing.licenses.get(id) else {
         return Err(Refusal::NoSuchLicense { license: hex(id).into() });
     };
-    let others = || state.licensing.licenses.values().filter(|other| other.id != *id).flat_map(|other| other.meters());
+    check_not_last(state, license)?;
+    let events = removal(state, license);
+    Ok(events.into_iter().chain(in_force::fall_back(state, license)).collect())
+}
+
+/// Refuses to remove the last license of the active group.
+fn check_not_last(state: &State, license: &License) -> Result<(), Refusal> {
+    let others =
+        || state.licensing.licenses.values().filter(|other| other.id != license.id).flat_map(|other| other.meters());
     let group = &state.licensing.active_group;
     let of_group = |meter: &Meter| meter.group == *group;
     if license.meters().any(of_group) && !others().any(of_group) {
         return Err(Refusal::LastLicenseOfActiveGroup { group: group.clone() });
     }
-    let events = removal(state, license);
-    Ok(events.into_iter().chain(in_force::fall_back(state, license)).collect())
+    Ok(())
 }
 
 /// Returns the events that remove an installed license, and the automatic pool of a stack that has no other license.
 pub(super) fn removal(state: &State, license: &License) -> Vec<Event> {
+    let mut events = vec![Event::LicenseRemoved { license: license.id }];
+    events.extend(pool_deletions(state, license));
+    events
+}
+
+/// Returns the events that delete the automatic pools of the stacks that have no license other than this one.
+fn pool_deletions(state: &State, license: &License) -> Vec<Event> {
     let others =
         || state.licensing.licenses.values().filter(|other| other.id != license.id).flat_map(|other| other.meters());
-    let mut events = vec![Event::LicenseRemoved { license: license.id }];
+    let mut events = Vec::new();
     let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
     for stack in stacks.into_iter().filter(|stack| !others().any(|other| other.stack == **stack)) {
         let untouched = state.pools.by_name.values().filter(|pool| pool.stack == *stack && pool.is_untouched());

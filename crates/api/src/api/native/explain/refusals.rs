@@ -11,6 +11,7 @@ use quartermaster_core::domain::account::user::Right::ManageUsers;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::Record;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_types::quantity::at_least;
 
 use super::Subject::{
     self, Accounts, Gauge, Jobs, Keys, Licenses, Nodes, Pool, Right, Role, Roles, Seat, SeatTypes, Seats, Slave, Stack,
@@ -412,7 +413,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::AuditThreshold { seat_type, read, asked, .. } => because(
             "Audited jobs cannot read more data in one license day than the license's threshold allows.",
-            [format!("if the license's threshold had been {} or more.", volume(read.saturating_add(*asked)))],
+            [format!("if the license's threshold had been {} or more.", at_least(read.saturating_add(*asked)))],
             [Jobs(seat_type.clone())],
         ),
     }
@@ -474,7 +475,7 @@ fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();
     let mut conditions =
         Vec::from_iter((free > 0).then(|| format!("if the requested quota had been at most {}.", volume(free))));
-    let lacking = volume(asked.saturating_sub(free));
+    let lacking = at_least(asked.saturating_sub(free));
     conditions.push(format!("if another {lacking} had been free in the stack (add a license or shrink other pools)."));
     because("The combined quota of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }

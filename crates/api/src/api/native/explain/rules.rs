@@ -21,9 +21,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::AdoptRules => "A new rules version takes effect as soon as the cluster adopts it.",
         Kind::TrustKey | Kind::DistrustKey => "A signed license is valid only while its issuer's key is trusted.",
         Kind::InstallLicense => "A license signed by a trusted key is valid from its start date until it expires.",
-        Kind::ReplaceLicense => {
-            "Only one license for this product can be installed at a time, so a new license replaces the old one."
-        }
+        Kind::ReplaceLicense => "A new license replaces the old ones in a single step, so they never count together.",
         Kind::RemoveLicense => "Removing a license immediately withdraws its entitlements.",
         Kind::RevokeLicense => "A revoked license becomes invalid and can never be installed again.",
         Kind::GrantBuiltin | Kind::StartGrant => {

@@ -13,10 +13,11 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::{pools, slaves};
+use quartermaster_types::quantity::at_least;
 use serde_json::json;
 
 use super::Fill as _;
-use super::{Explanation, MAX_ROWS, Subject, Whose, rules, tables, volume};
+use super::{Explanation, MAX_ROWS, Subject, Whose, rules, tables};
 use crate::api::native::journal_view::{pool_name, report_status};
 
 /// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
@@ -171,7 +172,7 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     let stacks = totals.stacks.iter().map(|(stack, used)| (format!("stack {stack}"), used));
     let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
     for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
-        let (over, all) = (volume(over_bytes(used)), volume(used.used_bytes));
+        let (over, all) = (at_least(over_bytes(used)), at_least(used.used_bytes));
         explanation.would_pass_if.push(format!("if {what} had used {over} less, or if its quota had been {all}."));
     }
 }

@@ -3,7 +3,7 @@
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::forecast::{Basis, Item, Quota, forecast};
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::{exact, human};
 
 use super::{Call, Result};
 use crate::api::native::schema::{self, ForecastKind};
@@ -18,7 +18,8 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
 pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
     let left = span(at.0.saturating_sub(now.0));
     let used_up = |what: &str, quota: Quota| {
-        let [used, quota, pace] = [quota.used_bytes, quota.quota_bytes, quota.bytes_per_hour].map(human);
+        let [used, pace] = [quota.used_bytes, quota.bytes_per_hour].map(human);
+        let quota = exact(quota.quota_bytes);
         format!(
             "{what} {name} has used {used} of {quota} today, and at {pace} per hour the remaining quota will last \
             {left}."

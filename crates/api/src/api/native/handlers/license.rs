@@ -7,6 +7,7 @@ use quartermaster_core::domain::license::stack::Stack;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus, Term};
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::groups::{self, GroupView};
@@ -22,7 +23,7 @@ use crate::api::error::ApiError;
 use crate::api::native::journal_view::{algorithm, name_list};
 use crate::api::native::schema::{self, LicenseState};
 use crate::api::response::Response;
-use crate::api::submit::Preview;
+use crate::api::submit::{Preview, needs_upgrade};
 
 pub(in crate::api::native) fn list_keys(call: &Call) -> Result {
     list::response(call, Some(call.view().state.licensing.keys.len()), |view, after, limit| {
@@ -214,8 +215,7 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
 /// Installs a license. A preview also succeeds for a license that is already installed.
 pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let text =
-        &text::decode(&body).map_err(|error| bad_body(format!("a license must be text, but the body is {error}")))?;
+    let text = &text::decode(&body).map_err(not_text)?;
     if call.head.dry_run {
         let found = call.read_license(text).await?;
         return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
@@ -232,6 +232,29 @@ pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
     }
     let (reply, id) = call.install_license("native", text, &body).await?;
     installed_license(&reply, &id)
+}
+
+/// Installs a license instead of those in the path. This is a route of its own, because an older node would ignore a
+/// query parameter and install the license in addition.
+pub(in crate::api::native) async fn replace(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
+    if !call.view().state.rules.replaces_licenses() {
+        return Err(needs_upgrade("replacing a license in one step").into());
+    }
+
+    let text = &text::decode(&body).map_err(not_text)?;
+    let mut replaced: Vec<LicenseId> = Vec::new();
+    for id in call.path_param(0).split(',') {
+        replaced.push(from_hex(id).ok_or_else(|| missing("license", id))?);
+    }
+
+    let command = move |license: Box<License>| Command::InstallInstead { license, replaced };
+    let (reply, id) = call.submit_license("native", text, &body, command).await?;
+    installed_license(&reply, &id)
+}
+
+fn not_text(error: impl std::fmt::Display) -> ApiError {
+    bad_body(format!("a license must be text, but the body is {error}"))
 }
 
 fn installed_license(reply: &Reply, id: &LicenseId) -> Result {

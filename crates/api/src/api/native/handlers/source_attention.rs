@@ -11,7 +11,7 @@ use quartermaster_core::projection::sources::{
 use quartermaster_types::duration::rough;
 
 use super::source_verdict;
-use crate::api::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text};
+use crate::api::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, limit_text};
 use crate::health::{Advice as _, item, with_name};
 
 /// How long a source must be unreadable before it is listed, so that a single failure is ignored.
@@ -132,7 +132,8 @@ fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<Ranked> {
         NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
         _ => return None,
     };
-    let [used, limit] = [usage.used, usage.limit].map(|amount| amount_text(amount, usage.unit));
+    let used = amount_text(usage.used, usage.unit);
+    let limit = limit_text(usage.limit, usage.unit);
     let text = format!("{} is at {used} of {limit}{}", usage.what, if usage.estimated { " (estimate)" } else { "" });
     let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
     Some((rank, about(name, severity, kind, &text, step)))

@@ -1,0 +1,77 @@
+//! Installs a license and removes others in one record, so that no seat is granted while all of them count.
+
+use std::collections::BTreeSet;
+
+use super::{Format, License, LicenseId, in_force};
+use crate::domain::event::Event;
+use crate::domain::evolve;
+use crate::domain::name::{check_range, hex};
+use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
+
+/// Maximum number of licenses that one command replaces. Each removal visits all licenses and pools.
+const MAX_REPLACED: u64 = 50;
+
+/// The events decided so far, and the state after them.
+struct Draft {
+    state: State,
+    events: Vec<Event>,
+}
+
+impl Draft {
+    fn apply(&mut self, events: impl IntoIterator<Item = Event>) {
+        for event in events {
+            evolve(&mut self.state, &event);
+            self.events.push(event);
+        }
+    }
+}
+
+/// Installs `license` instead of the `replaced` ones. It must be valid now, because they stop counting immediately.
+pub(in crate::domain) fn decide(
+    state: &State,
+    license: &License,
+    replaced: &[LicenseId],
+) -> Result<Vec<Event>, Refusal> {
+    if !state.rules.replaces_licenses() {
+        return Err(Refusal::RuleBroken { what: "replacing licenses requires rules version 9".into() });
+    }
+    let replaced = find_all(state, replaced)?;
+    if state.licensing.licenses.contains_key(&license.id) {
+        return Err(Refusal::LicenseExists { license: license.id });
+    }
+    in_force::check_time(state, license)?;
+
+    // The removals come first, because an installation assigns sessions to the licenses that exist at that point.
+    let mut draft = Draft { state: state.clone(), events: Vec::new() };
+    draft.apply(replaced.iter().map(|old| Event::LicenseRemoved { license: old.id }));
+    let installation = super::install(&draft.state, license)?;
+    draft.apply(installation);
+
+    // The other effects of a removal depend on what the new license provides.
+    for old in replaced {
+        super::check_not_last(&draft.state, old)?;
+        let deletions = super::pool_deletions(&draft.state, old);
+        draft.apply(deletions);
+
+        if in_force::in_force(&draft.state, Format::Elastic).is_none() {
+            draft.apply(in_force::fall_back(state, old));
+        }
+    }
+    Ok(draft.events)
+}
+
+/// Returns the installed licenses with these ids, without duplicates.
+fn find_all<'a>(state: &'a State, ids: &[LicenseId]) -> Result<Vec<&'a License>, Refusal> {
+    check_range("replaced licenses", ids.len() as u64, 1, MAX_REPLACED)?;
+
+    let mut licenses: Vec<&License> = Vec::new();
+    for id in ids.iter().collect::<BTreeSet<&LicenseId>>() {
+        let Some(license) = state.licensing.licenses.get(id) else {
+            return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+        };
+        licenses.push(license);
+    }
+    Ok(licenses)
+}

@@ -1,0 +1,110 @@
+//! Installing a license instead of others.
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::{BuiltinGrant, Format, License, in_force};
+use quartermaster_core::domain::name::sha256;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::state::{RULES_8, RULES_9};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::invariants;
+use quartermaster_testkit::world::{DAY_MS, START, World, license, seats, signed};
+
+use crate::seat_outages::{checkout, is_done, with_seats};
+
+pub(crate) fn instead_of(names: &[&str], license: License) -> Command {
+    let replaced = names.iter().map(|name| sha256(&[name.as_bytes()])).collect();
+    Command::InstallInstead { license: Box::new(license), replaced }
+}
+
+fn accept(world: &mut World, command: Command) {
+    let outcome = world.run(world.admin(), command);
+    assert!(is_done(&outcome), "{outcome:?}");
+    world.pass();
+    invariants::check(&world.ledger.state);
+}
+
+fn install(world: &mut World, license: License) {
+    accept(world, Command::InstallLicense(Box::new(license)));
+}
+
+fn refusal(world: &mut World, command: Command) -> Refusal {
+    let before = world.ledger.state.licensing.licenses.clone();
+    let Outcome::Refused(refusal) = world.run(world.admin(), command) else { panic!("the command was accepted") };
+    assert_eq!(world.ledger.state.licensing.licenses, before);
+    refusal
+}
+
+#[test]
+fn the_queue_gets_only_the_seats_of_the_new_license() {
+    for (count, held) in [(6, 6), (4, 4), (2, 4)] {
+        let mut world = with_seats(RULES_9, 4);
+        for number in 0..12 {
+            accept(&mut world, Command::Seat(checkout(number)));
+        }
+
+        accept(&mut world, instead_of(&["seats"], seats("new", "review", count, 0)));
+
+        let tally = world.ledger.state.seats.tally("review");
+        assert_eq!((tally.held, tally.waiting), (held, 12 - held));
+    }
+}
+
+#[test]
+fn pools_and_seat_rules_survive() {
+    let mut world = with_seats(RULES_9, 4);
+    install(&mut world, license("a", 100));
+    install(&mut world, license("b", 100));
+    let before = world.ledger.state.clone();
+
+    accept(&mut world, instead_of(&["a", "b", "a"], license("c", 150)));
+    accept(&mut world, instead_of(&["seats"], seats("new", "review", 6, 0)));
+
+    let after = &world.ledger.state;
+    assert_eq!(after.licensing.stacks["enterprise"].quota_bytes, 150);
+    assert_eq!(after.pools.by_name, before.pools.by_name);
+    assert_eq!(after.seats.rules_of("review").borrow_seats, 1);
+}
+
+#[test]
+fn a_stack_that_loses_all_licenses_loses_its_automatic_pool() {
+    let mut world = with_seats(RULES_9, 4);
+    install(&mut world, license("a", 100));
+    install(&mut world, license("b", 100));
+    let command = instead_of(&["a", "b"], seats("new", "cad", 1, 0));
+    assert!(matches!(refusal(&mut world, command.clone()), Refusal::LastLicenseOfActiveGroup { .. }));
+
+    accept(&mut world, Command::ActivateGroup { group: "Free".into() });
+    accept(&mut world, command);
+
+    assert!(!world.ledger.state.pools.by_name.contains_key("auto_generated_pool_enterprise"));
+}
+
+#[test]
+fn elasticsearch_falls_back_to_basic_only_without_a_successor() {
+    let active = |world: &World| in_force::in_force(&world.ledger.state, Format::Elastic).map(|license| license.id);
+    let mut world = with_seats(RULES_9, 4);
+    install(&mut world, signed(Format::Elastic, "a", "gold", START));
+
+    accept(&mut world, instead_of(&["a"], signed(Format::Elastic, "b", "gold", START)));
+    assert!(!world.ledger.state.licensing.licenses.contains_key(&BuiltinGrant::ElasticBasic.id()));
+
+    accept(&mut world, instead_of(&["b"], license("c", 100)));
+    assert_eq!(active(&world), Some(BuiltinGrant::ElasticBasic.id()));
+}
+
+#[test]
+fn a_refused_replacement_removes_nothing() {
+    let new = || seats("new", "review", 6, 0);
+    let mut world = with_seats(RULES_9, 4);
+    let mut refuse = |names: &[&str], license: License| refusal(&mut world, instead_of(names, license));
+
+    assert!(matches!(refuse(&["seats", "gone"], new()), Refusal::NoSuchLicense { .. }));
+    assert!(matches!(refuse(&["seats"], seats("seats", "review", 4, 0)), Refusal::LicenseExists { .. }));
+    assert!(matches!(refuse(&["seats"], License { key: Some("other".into()), ..new() }), Refusal::NoSuchKey { .. }));
+    let later = License { starts: Moment(START + DAY_MS), ..new() };
+    assert!(matches!(refuse(&["seats"], later), Refusal::NotYetValid { .. }));
+
+    let mut older = with_seats(RULES_8, 4);
+    assert!(matches!(refusal(&mut older, instead_of(&["seats"], new())), Refusal::RuleBroken { .. }));
+}
