@@ -189,6 +189,11 @@ pub enum Command {
     Gate(Box<GateCommand>),
     /// Corrects the usage of a day. Requires rules version 9 or later.
     AdjustUsage(Box<AdjustUsage>),
+    /// Installs a verified license and removes others in the same record. Requires rules version 9 or later.
+    InstallInstead {
+        license: Box<License>,
+        replaced: Vec<LicenseId>,
+    },
 }
 
 impl Command {
@@ -221,7 +226,7 @@ impl Command {
             Command::Seat(command) => command.kind(),
             Command::Job(command) => command.kind(),
             Command::SetPolicy { .. } => CommandKind::SetPolicy,
-            Command::ReplaceLicense(_) => CommandKind::ReplaceLicense,
+            Command::ReplaceLicense(_) | Command::InstallInstead { .. } => CommandKind::ReplaceLicense,
             Command::StartGrant(_) => CommandKind::StartGrant,
             Command::RevokeLicense { .. } => CommandKind::RevokeLicense,
             Command::UpgradeRules { .. } => CommandKind::AdoptRules,
