@@ -9,12 +9,13 @@ use crate::cluster::clock::wall;
 /// Time to wait before dropping more days.
 const PAUSE_MS: u64 = 3_600_000;
 
-/// The path of a file with the time of a drop.
+/// The path of a file with the time of a drop, and the free space that shows that it has worked.
 pub(super) struct DropPause(pub(super) PathBuf);
 
 impl DropPause {
-    pub(super) fn begin(&self) {
-        if let Err(error) = fs::write(&self.0, wall().0.to_string()) {
+    /// The sizes of days are estimates, so half of the expected gain is enough to end the pause.
+    pub(super) fn begin(&self, free: u64, expected_free: u64) {
+        if let Err(error) = fs::write(&self.0, format!("{} {}", wall().0, free.midpoint(expected_free))) {
             tracing::warn!(%error, "cannot record that usage records are dropped early");
         }
     }
@@ -23,10 +24,12 @@ impl DropPause {
         crate::ignore(fs::remove_file(&self.0));
     }
 
-    pub(super) fn is_active(&self) -> bool {
+    pub(super) fn is_active(&self, free: u64) -> bool {
         let Ok(text) = fs::read_to_string(&self.0) else { return false };
-        if let Ok(began) = text.parse() {
-            return wall().0.abs_diff(began) < PAUSE_MS;
+        if let Some((began, target)) = text.split_once(' ')
+            && let (Ok(began), Ok(target)) = (began.parse(), target.parse::<u64>())
+        {
+            return free <= target && wall().0.abs_diff(began) < PAUSE_MS;
         }
 
         // The disk had room for the file, but not for its content.
@@ -43,14 +46,15 @@ mod tests {
     fn a_pause_outlasts_its_process_but_not_an_hour() {
         let dir = tempfile::tempdir().unwrap();
         let pause = || DropPause(dir.path().join("pause"));
-        pause().begin();
-        assert!(pause().is_active());
+        pause().begin(100, 200);
+        assert!(!pause().is_active(180), "a drop that frees a little less than expected has worked");
+        assert!(pause().is_active(110));
         pause().end();
-        assert!(!pause().is_active());
+        assert!(!pause().is_active(110));
 
-        for (text, is_active) in [(String::new(), true), ((wall().0 - PAUSE_MS).to_string(), false)] {
+        for (text, is_active) in [(String::new(), true), (format!("{} 150", wall().0 - PAUSE_MS), false)] {
             fs::write(pause().0, text).unwrap();
-            assert_eq!(pause().is_active(), is_active);
+            assert_eq!(pause().is_active(110), is_active);
         }
     }
 }

@@ -157,11 +157,16 @@ impl LastResort {
         let days = droppable(&now.position.days, now.calendar.today, dropped);
         // Prefer to drop nothing: a merge may still have to free the space of an earlier drop.
         let ends: Vec<u64> = std::iter::once(dropped).chain(days.iter().map(|(_, end)| *end)).collect();
-        let plan = disk.plan(&disk.free_after(db, &ends)?);
+        let free_after = disk.free_after(db, &ends)?;
+        let plan = disk.plan(&free_after);
         let Some((goal, count)) = plan.filter(|(goal, _)| !disk.has(*goal)) else {
             return Ok(Outcome::Kept(Kept::NotEnough));
         };
-        if count > 0 && Goal::HIGHEST_FIRST.into_iter().any(|unmet| unmet <= goal && unmet.pause(ballast).is_active()) {
+        if count > 0
+            && Goal::HIGHEST_FIRST
+                .into_iter()
+                .any(|unmet| unmet <= goal && unmet.pause(ballast).is_active(disk.space.free))
+        {
             return Ok(Outcome::Kept(Kept::NotFreed));
         }
 
@@ -170,7 +175,7 @@ impl LastResort {
                 if !retention::drop_upto(db, upto, &now.position, &now.settings, retention::Cause::NoRoom)? {
                     return Ok(Outcome::Kept(Kept::NoCheckpoint));
                 }
-                goal.pause(ballast).begin();
+                goal.pause(ballast).begin(disk.space.free, free_after[count]);
                 tracing::warn!(
                     days = count, %last_day, free_bytes = disk.space.free,
                     "the disk is nearly full, so the oldest usage records were dropped early; daily totals and all \

@@ -48,12 +48,13 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     let days = &header.position.days;
     let Some(&(last_day, _)) = days.last() else { return Ok(()) };
     let dropped = retention::dropped(db)?;
+    let space = db.space()?;
 
     let expired = if header.dropped_for_room { 0 } else { header.dropped };
     let mut limit = expired;
     if shared.drop_when_full
         && shared.published.newest().state.rules.drops_usage_when_full()
-        && !pause(shared).is_active()
+        && !pause(shared).is_active(space.free)
     {
         limit = limit.max(room::droppable(days, Day(last_day.0 + 1), dropped).last().map_or(0, |(_, end)| *end));
     }
@@ -66,19 +67,25 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
 
     // A transfer that this one replaces may not have removed its files yet.
     let needed = header.bytes.saturating_sub(bytes_held_by(&shared.dirs.received()));
-    let space = db.space()?;
     let checkpoints = kept_checkpoints::older(db)?;
     let is_enough = |&(&end, rows): &(&u64, u64)| {
         let checkpoints: u64 = checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum();
         check_space(Disk { free_bytes: space.free + rows + checkpoints, total_bytes: space.total }, needed).is_ok()
     };
-    let Some((&upto, _)) = ends.iter().zip(db.freed_by_dropping(&ends, space)?).find(is_enough) else { return Ok(()) };
+    let Some((&upto, freed)) = ends.iter().zip(db.freed_by_dropping(&ends, space)?).find(is_enough) else {
+        return Ok(());
+    };
 
     if upto > dropped {
         let cause = if upto <= expired { Cause::Expired } else { Cause::NoRoom };
         retention::drop_upto(db, upto, &header.position, settings, cause)?;
-        pause(shared).begin();
-        tracing::warn!(last = upto, "dropped the oldest usage records to make room for those that this node missed");
+        pause(shared).begin(space.free, space.free + freed);
+        tracing::warn!(
+            last = upto,
+            free_bytes = space.free,
+            expected_bytes = freed,
+            "dropped the oldest usage records to make room for those that this node missed"
+        );
     }
 
     // Merges normally follow flushes, but a node that is waiting for a snapshot flushes nothing.
