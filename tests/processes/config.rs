@@ -156,7 +156,7 @@ fn a_pool_that_loses_max_cannot_close_between_the_steps() {
     for (unallocated, interim) in [(2_u64 << 30, 2_u64 << 30), (1 << 30, 0)] {
         let cluster = licensed();
         let total = cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"].as_u64().unwrap();
-        apply(&cluster, &format!("pools.web.quota = {}", total - unallocated), "").succeeds();
+        apply(&cluster, format!("pools.web.quota = {}", total - unallocated), "").succeeds();
         let web = format!("\"{} GB\"", (total - unallocated) >> 30);
         let text = export(&cluster).replace("\"MAX\"", "\"2 GB\"").replace(&web, "\"MAX\"");
         fs::write(cluster.path("cluster.toml"), text).unwrap();

@@ -40,3 +40,25 @@ fn statements_and_renewals_survive_a_restart_and_print_in_every_format() {
     assert_eq!((&statement["used_bytes"], &statement["seat_types"]), (&json!(400), &json!([])));
     cluster.run("statement --cost 1,200").exits(2);
 }
+
+#[test]
+fn usage_is_adjusted_and_every_history_takes_a_period() {
+    let mut cluster = Cluster::licensed(1);
+    cluster.run("pool create web --quota 1MB --slave A").succeeds();
+    cluster.report("A", 300);
+    let today = cluster.get(0, "/api/v1/cluster")["day"].as_str().unwrap().to_owned();
+    let adjust = format!("usage adjust --day {today} --pool web");
+
+    cluster.run(&format!("{adjust} --subtract 100 --reason typo")).exits(2).prints("needs a unit");
+    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).succeeds();
+    cluster.run(&format!("{adjust} --undo --reason typo --dry-run")).succeeds();
+    cluster.restart(0);
+
+    for command in ["statement", "usage history"] {
+        cluster.run(&format!("{command} --period recent")).succeeds().prints("200 B (reported 300 B)");
+    }
+    cluster.run("statement --period recent --by index").succeeds().prints("name no index");
+    cluster.run("report make --period recent --out report.tar").succeeds();
+    let report = std::fs::read(cluster.path("report.tar")).unwrap();
+    assert!(String::from_utf8_lossy(&report).contains("by -100 bytes"));
+}

@@ -6,7 +6,7 @@ use quartermaster_client::types::{
     ExpiringContract, ExpiringLicense, PeriodPreset, Renewals, SeatDemand, Verdict, VolumeDemand, hours_text,
     percent_text,
 };
-use quartermaster_types::quantity::{at_least, volume};
+use quartermaster_types::quantity::{at_least, exact};
 
 use super::period::{self, PeriodOptions};
 use super::print::{Kind, format_cell, grid, plain};
@@ -110,7 +110,7 @@ fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
 
 fn stack_row(stack: &VolumeDemand) -> Vec<String> {
     let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes].map(at_least));
-    let mut row = vec![plain(&stack.stack), volume(stack.quota_bytes)];
+    let mut row = vec![plain(&stack.stack), exact(stack.quota_bytes)];
     row.extend(daily.unwrap_or_else(|| ["-"; 5].map(str::to_owned)));
     row.extend([stack.idle_days, stack.days_over].map(|days| days.to_string()));
     row

@@ -6,7 +6,8 @@
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Flags that delete something, lift a restriction, skip a confirmation, or cannot be undone.
-const DESTRUCTIVE: [&str; 15] = [
+const DESTRUCTIVE: [&str; 16] = [
+    "--undo",
     "--accept",
     "--allow-all",
     "--any-slave",

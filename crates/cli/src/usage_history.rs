@@ -106,7 +106,7 @@ impl History {
                 self.grouping.request(&client, "top").await?.maybe("day", self.period.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
             let over = top.quota_bytes.filter(|_| top.over == Some(true));
-            let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::Bytes)));
+            let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes)));
             out.say(&format!("{}: {} total{}", top.day, format_cell(top.bytes, Kind::Bytes), over.unwrap_or_default()));
             say_if_not_kept(top.day, Some(top.kept_from));
             let rows = top.rows(pointer!(UsageTop.rows));
@@ -217,7 +217,7 @@ fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
         let (total, closed) = (with_reported(day.bytes, day.reported_bytes), format_cell(day.closed, Kind::Plain));
-        let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::Bytes)).unwrap_or_default();
+        let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::ExactBytes)).unwrap_or_default();
         let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
         rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);
         rows.extend(day.rows.iter().map(|row| {
@@ -225,7 +225,7 @@ fn history_table(history: &UsageHistory) -> String {
                 day.day.to_string(),
                 format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
                 with_reported(row.used_bytes, row.reported_bytes),
-                format_cell(row.quota_bytes, Kind::Bytes),
+                format_cell(row.quota_bytes, Kind::ExactBytes),
                 format_cell(row.over, Kind::Plain),
                 String::new(),
             ]

@@ -76,12 +76,12 @@ fn main() {
     assert_eq!(period.volume_days(&state).count() as u64, DAYS);
 
     let costs = timed("statement with shares and costs", || {
-        let bytes: Vec<u64> = statement::pools(&state, period).iter().map(|pool| pool.bytes).collect();
+        let bytes: Vec<u64> = statement::pools(&state, period, true).iter().map(|pool| pool.bytes).collect();
         black_box(split(1_000_000, &bytes));
         split(123_456_789, &bytes)
     });
     assert_eq!((costs.len(), costs.iter().sum::<u64>()), (MAX_POOLS, 123_456_789));
-    timed("daily volume for the renewal view", || demand::stacks(&state, period));
+    timed("daily volume for the renewal view", || demand::Past::new(&state, period).stacks);
     let bytes: usize = timed("checkpoint", || encode_chunks(&state).map(|chunk| chunk.len()).sum());
     println!("checkpoint size: {} MB", bytes >> 20);
 }

@@ -52,6 +52,12 @@ impl Estate {
         self.cluster.in_memory.submit(system(), None, Command::Mark);
     }
 
+    /// Like [`Estate::at`], but the cluster runs on every day in between.
+    pub(super) fn run_until(&self, ms: u64) {
+        let now = self.cluster.in_memory.view().state.now.0 - BEGIN;
+        (now..ms).step_by(DAY as usize).skip(1).chain([ms]).for_each(|ms| self.at(ms));
+    }
+
     /// Sets cluster time back to so long after the beginning.
     pub(super) fn set_back(&self, ms: u64) {
         self.cluster.in_memory.set_time(stamp(BEGIN + ms));

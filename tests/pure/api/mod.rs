@@ -1,6 +1,7 @@
 //! In-process tests of every API: golden transcripts, the rights of every route, limits over a real socket, and the
 //! absence of secrets in responses.
 
+mod adjustments;
 mod attention;
 mod changes;
 mod conditions;
@@ -45,4 +46,5 @@ mod trends;
 mod types;
 mod upgrade;
 mod vendor_files;
+mod verdicts;
 mod views;

@@ -24,7 +24,7 @@ async fn with_seats(estate: Estate) -> Estate {
     estate
 }
 
-async fn csv(estate: &Estate, path: &str) -> Vec<String> {
+pub(super) async fn csv(estate: &Estate, path: &str) -> Vec<String> {
     let (status, text) = estate.cluster.ask_as("admin", "GET", &format!("/api/v1/{path}&format=csv"), "").await;
     assert_eq!(status, 200, "{text}");
     text.strip_prefix('\u{feff}').expect("a byte-order mark").lines().map(str::to_owned).collect()
@@ -34,7 +34,7 @@ async fn csv(estate: &Estate, path: &str) -> Vec<String> {
 async fn presets_follow_the_calendar() {
     let estate = Estate::new();
     // 1 March 2028 follows a leap day.
-    estate.at(465 * DAY);
+    estate.run_until(465 * DAY);
     for (preset, dates) in [
         ("last-month", "2028-02-01 2028-02-29"),
         ("this-month", "2028-03-01 2028-03-01"),
@@ -67,7 +67,7 @@ async fn invalid_queries_are_rejected() {
         estate.refuses(&format!("statement?{query}")).await;
         estate.refuses(&format!("renewals?{query}")).await;
     }
-    for cost in ["", "-1", "1,200", "1.234", "1.", "1e3", "%2B1", "12345678901234"] {
+    for cost in ["", "-1", "1,200", "1,20.50", "1.200,50", "1.234", "1.", "1e3", "%2B1", "12345678901234"] {
         estate.refuses(&format!("statement?cost={cost}")).await;
     }
     for path in ["statement?stack=enterprise&type=cad", "renewals?within=3661", "renewals?within=4294967296"] {
@@ -92,13 +92,14 @@ async fn a_cost_is_split_to_the_cent_and_names_stay_text_in_csv() {
             estate.report(slave, bytes).await;
         }
     }
-    estate.at(9 * DAY);
+    estate.run_until(9 * DAY);
     let expected = [
-        "from,to,complete,kind,stack,type,name,used_bytes,seat_hours,share_percent,cost,peak_day,peak_bytes,days_over"
+        "from,to,complete,kind,stack,type,name,used_bytes,seat_hours,share_percent,cost,peak_day,peak_bytes,days_over,\
+         final,provisional_days,unknown_days,owner,reported_bytes,worker_hours,day,index,adjustment_bytes,reason"
             .into(),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1"#.into(),
-        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0"#),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0"#.into(),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1,true,,,,200,,,,,"#.into(),
+        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0,true,,,,200,,,,,"#),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0,true,,,,200,,,,,"#.into(),
     ];
     assert_eq!(csv(&estate, "statement?from=2026-11-22&to=2026-11-24&cost=100").await, expected);
 
@@ -131,7 +132,7 @@ async fn the_renewal_view_shows_how_many_seats_were_needed() {
     assert_eq!(renewals["notes"], json!([]));
     let rows = csv(&estate, &format!("renewals?{period}")).await;
     let levels: Vec<_> = rows.iter().filter_map(|row| row.split_once("\"seat_level\",\"cad\"")).collect();
-    let levels: Vec<_> = levels.iter().map(|(_, rest)| rest.trim_start_matches(',')).collect();
+    let levels: Vec<_> = levels.iter().map(|(_, rest)| rest.trim_matches(',').trim_end_matches(",true")).collect();
     assert_eq!(levels, ["0,36.00,75.0000", "1,6.00,87.5000", "2,6.00,100.0000"]);
     let losses = lines(&renewals["licenses"][0]["losses"], &["kind", "before", "after", "peak", "days_above"]);
     assert_eq!(losses, ["seats 10 0 2 1", "workers 10 0 2 1"]);
@@ -147,7 +148,7 @@ async fn seat_time_is_measured_from_the_upgrade_on() {
     take(&estate).await;
     estate.at(MIDNIGHT + 20 * HOUR);
     let before = estate.get("statement?from=2026-11-22").await;
-    assert_eq!(before["seat_coverage"], json!({"from": null, "days": 0, "complete": false}));
+    assert_eq!(lines(&json!([before["seat_coverage"]]), &["from", "days", "complete"]), ["null 0 false"]);
     assert!(before["notes"].to_string().contains("cluster upgrade"));
     let state = estate.cluster.in_memory.view().state;
     assert_eq!(state.accounting, Accounting::default());
@@ -156,7 +157,7 @@ async fn seat_time_is_measured_from_the_upgrade_on() {
     estate.at(MIDNIGHT + DAY);
     let after = estate.get("statement?from=2026-11-23&to=2026-11-23&type=cad").await;
     assert_eq!(after["seat_types"][0]["held_ms"], 4 * HOUR);
-    assert_eq!(after["seat_coverage"], json!({"from": "2026-11-23", "days": 1, "complete": false}));
+    assert_eq!(lines(&json!([after["seat_coverage"]]), &["from", "days", "complete"]), ["2026-11-23 1 false"]);
 }
 
 #[tokio::test]

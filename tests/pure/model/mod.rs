@@ -6,6 +6,7 @@ mod pair;
 mod reference;
 mod statements;
 pub(crate) mod true_up;
+mod verdicts;
 mod views;
 
 use history::{ZONES, play};

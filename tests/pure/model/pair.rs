@@ -174,7 +174,7 @@ impl Pair {
         let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
         let checkout = Checkout {
             seat_type,
-            workers: Some(2),
+            workers: Some(self.model.workers_of(user)),
             overflow_policy: OverflowPolicy::Refuse,
             hash: None,
             queue,

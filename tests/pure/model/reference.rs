@@ -95,6 +95,7 @@ pub(crate) struct Day {
     /// The pool of each slave by its last report.
     pub places: BTreeMap<&'static str, Option<usize>>,
     pub peak: u64,
+    pub peak_workers: u64,
     pub granted: u64,
     pub served: u64,
     pub denials: u64,
@@ -148,6 +149,8 @@ pub(crate) struct Model {
     /// When the last proof of each session ends.
     proofs: BTreeMap<u64, u64>,
     pub is_down: bool,
+    /// The users who take one worker instead of two.
+    pub light_users: &'static [&'static str],
 }
 
 impl Model {
@@ -170,6 +173,7 @@ impl Model {
             most_borrowed: 0,
             proofs,
             is_down: false,
+            light_users: &[],
         }
     }
 
@@ -375,7 +379,16 @@ impl Model {
             self.open().waited += self.now - self.sessions[first].asked;
         }
         self.open().peak = self.held().max(self.open().peak);
+        self.open().peak_workers = self.held_workers().max(self.open().peak_workers);
         self.update_holdings();
+    }
+
+    pub(crate) fn workers_of(&self, user: &str) -> u64 {
+        if self.light_users.contains(&user) { 1 } else { 2 }
+    }
+
+    fn held_workers(&self) -> u64 {
+        self.sessions.iter().filter(|session| !session.waits).map(|session| self.workers_of(session.user)).sum()
     }
 
     fn update_holdings(&mut self) {
@@ -410,7 +423,15 @@ impl Model {
             }
             let (date, places) = (self.open().date.tomorrow().expect("a date"), self.open().places.clone());
             let ends = self.midnight(2).max(now);
-            self.days.push(Day { date, starts: now, ends, places, peak: self.held(), ..Day::default() });
+            self.days.push(Day {
+                date,
+                starts: now,
+                ends,
+                places,
+                peak: self.held(),
+                peak_workers: self.held_workers(),
+                ..Day::default()
+            });
         }
     }
 

@@ -138,7 +138,7 @@ fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
 fn stacks(stacks: &[VolumeDemand]) -> Section {
     let row = |stack: &VolumeDemand| {
         let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes]);
-        let mut cells = vec![Cell::text(&stack.stack), Cell::figure(quantity::volume(stack.quota_bytes))];
+        let mut cells = vec![Cell::text(&stack.stack), Cell::quota(stack.quota_bytes)];
         cells.extend(
             daily.map_or_else(|| [""; 5].map(Cell::figure), |daily| daily.map(quantity::at_least).map(Cell::figure)),
         );

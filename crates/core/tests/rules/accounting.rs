@@ -1,10 +1,14 @@
 //! The limits of the archives that statements are made from, and the splitting of costs.
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
+use quartermaster_core::domain::accounting::adjustment::{AdjustUsage, Adjustment, Target};
+use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::accounting::{MAX_DAYS, MAX_ROWS};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::event::DayUse;
+use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
@@ -14,6 +18,16 @@ use quartermaster_core::projection::statement::{Period, SeatDays, split};
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 
 const ALWAYS: Period = Period { from: Day(0), to: Day(u32::MAX) };
+
+pub(crate) fn sample_command() -> Command {
+    let adjust = AdjustUsage { day: Day(7), pool: Some("web".into()), index: None, bytes: -5, reason: "typo".into() };
+    Command::AdjustUsage(Box::new(adjust))
+}
+
+pub(crate) fn sample_event() -> Event {
+    let target = Target { day: Day(7), pool: Some(2), index: Some("main".into()) };
+    Event::UsageAdjusted(Adjustment { target, pool_name: "web".into(), bytes: -5, reason: "typo".into() }.into())
+}
 
 fn world() -> World {
     let mut world = World::licensed(100);
@@ -88,9 +102,9 @@ fn more_expiries_than_fit_into_a_batch_are_each_counted_once() {
     assert!(!world.ledger.state.seats.sessions.is_empty());
     let lease_ms = 15 * 60_000;
     for _ in 0..2 {
-        let measured = SeatDays::new(&world.ledger.state, ALWAYS);
+        let measured = SeatDays::new(&world.ledger.state, ALWAYS, Unit::Seats);
         assert_eq!(measured.levels("review"), [(0, DAY_MS - lease_ms), (1_000, lease_ms)]);
-        assert_eq!(measured.holders("review").users, [(Some("admin".into()), 1_000 * lease_ms)]);
+        assert_eq!(measured.holders("review", &BTreeSet::new()).users, [(Some("admin".into()), 1_000 * lease_ms)]);
         world.pass();
     }
 }

@@ -178,6 +178,7 @@ fn events() -> Vec<Event> {
     .chain(crate::fair_use::sample_events())
     .chain(crate::oidc::sample_events())
     .chain(crate::gates::sample_events())
+    .chain([crate::accounting::sample_event()])
     .collect()
 }
 
@@ -371,7 +372,7 @@ fn batches() -> [(&'static str, Vec<u8>); 10] {
         batch(binding_commands()),
         batch(crate::gates::sample_commands()),
         batch(crate::surveys::sample_commands()),
-        batch(vec![crate::replacement::instead_of(&["old"], license("new", 5))]),
+        batch(vec![crate::replacement::instead_of(&["old"], license("new", 5)), crate::accounting::sample_command()]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

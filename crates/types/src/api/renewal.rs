@@ -188,7 +188,7 @@ impl ExpiryLoss {
     /// Formats an amount of this limit for display.
     #[must_use]
     pub fn amount(&self, amount: u64) -> String {
-        if self.unit == "bytes" { quantity::volume(amount) } else { amount_text(amount, &self.unit) }
+        super::limit_text(amount, &self.unit)
     }
 
     /// Formats a use of this limit for display, rounded up.

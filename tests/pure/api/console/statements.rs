@@ -25,7 +25,7 @@ async fn the_usage_screen_shows_the_shares_of_the_whole_period() {
 #[tokio::test]
 async fn the_screens_and_their_files_follow_the_form() {
     let desk = after_two_days().await;
-    let page = desk.get("/ui/statement?from=2026-11-22&to=2026-11-23&for=&cost=2000").await;
+    let page = desk.get("/ui/statement?from=2026-11-22&to=2026-11-23&for=&cost=2,000.00").await;
     for text in ["1,500.00", "500.00", "only partly covered", "Seats of review by user"] {
         page.is(200, text);
     }

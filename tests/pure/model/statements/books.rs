@@ -20,6 +20,10 @@ pub(super) struct Books {
     pub source_licenses: Vec<(u64, u64, u64)>,
     /// The highest reading of the source's meter on each day.
     pub readings: BTreeMap<usize, u64>,
+    /// The days of which a restore or a long outage has lost a part.
+    pub lost: BTreeSet<usize>,
+    /// The latest adjustment for each day and pool.
+    pub adjustments: BTreeMap<(usize, Option<usize>), i64>,
 }
 
 /// Gives each weight its rounded-down part, and then one more to those who lost most by the rounding.
@@ -82,7 +86,34 @@ impl Figures<'_> {
     }
 
     fn volume_days(&self) -> Vec<usize> {
-        self.days().into_iter().filter(|day| *day >= self.books.first_kept).collect()
+        let has_data = |day: usize| self.model.days[day].ran || !self.model.days[day].reports.is_empty();
+        self.days().into_iter().filter(|day| *day >= self.books.first_kept && has_data(*day)).collect()
+    }
+
+    /// The volume of some pools on a day, including adjustments.
+    fn adjusted(&self, day: usize, fits: impl Fn(Option<usize>) -> bool) -> u64 {
+        let changes = self.books.adjustments.iter().filter(|((other, pool), _)| *other == day && fits(*pool));
+        self.model.days[day].used(|_, pool| fits(pool)).saturating_add_signed(changes.map(|(_, bytes)| bytes).sum())
+    }
+
+    /// The state of each day: for volume, then for seats.
+    pub(super) fn states(&self) -> [Vec<&'static str>; 2] {
+        let cut = self.books.adopted.filter(|(.., was_used)| *was_used).map(|(_, day, _)| day);
+        let seat_days = self.seat_days().into_iter().map(|(day, ..)| day).filter(|day| Some(*day) != cut).collect();
+        let today = self.model.today();
+        [(self.volume_days(), 3), (seat_days, 0)].map(|(known, late_days)| {
+            let state =
+                |day: i64| match known.iter().find(|known| **known as i64 == day && !self.books.lost.contains(known)) {
+                    None => "unknown",
+                    Some(day) if day + late_days >= today => "provisional",
+                    Some(_) => "final",
+                };
+            (self.from..=self.to.min(today as i64)).map(state).collect()
+        })
+    }
+
+    fn unbroken_seat_days(&self) -> Vec<(usize, u64, u64)> {
+        self.seat_days().into_iter().filter(|(day, ..)| !self.books.lost.contains(day)).collect()
     }
 
     /// The days on which the cluster ran under rules version 8, each with the start and end of its measured time.
@@ -97,30 +128,33 @@ impl Figures<'_> {
     /// First day, number of days and completeness: for volume, then for seats.
     pub(super) fn coverage(&self) -> Vec<String> {
         let seat_days: Vec<usize> = self.seat_days().iter().map(|(day, ..)| *day).collect();
-        let is_cut = self.books.adopted.is_some_and(|(_, day, was_used)| was_used && seat_days.contains(&day));
-        let line = |days: &[usize], is_cut: bool| {
-            let is_whole = days.len() as i64 == self.to - self.from + 1 && self.to < self.model.today() as i64;
+        let line = |(days, states): (Vec<usize>, Vec<&str>)| {
+            let is_complete = !states.contains(&"unknown") && self.to < self.model.today() as i64;
+            let is_final = is_complete && !states.contains(&"provisional");
             let first = days.first().map(|day| self.model.days[*day].date);
-            format!("{} {} {}", or_null(first), days.len(), is_whole && !is_cut)
+            format!("{} {} {is_complete} {is_final}", or_null(first), days.len())
         };
-        vec![line(&self.volume_days(), false), line(&seat_days, is_cut)]
+        [self.volume_days(), seat_days].into_iter().zip(self.states()).map(line).collect()
     }
 
     pub(super) fn pools(&self, cost: u64) -> Vec<String> {
         let (model, days) = (self.model, self.volume_days());
         let name_of = |pool: Option<usize>| pool.map(|pool| model.pools[pool].name.as_str());
-        let used = |day: usize, name: Option<&str>| model.days[day].used(|_, pool| name_of(pool) == name);
+        let used = |day: usize, name: Option<&str>| self.adjusted(day, |pool| name_of(pool) == name);
+        let reported = |name: Option<&str>| {
+            days.iter().map(|day| model.days[*day].used(|_, pool| name_of(pool) == name)).sum::<u64>()
+        };
         let exists = |name: Option<&str>| model.existing().any(|(pool, _)| name_of(Some(pool)) == name);
         let names = (0..model.pools.len()).map(Some).chain([None]).map(name_of);
         let mut sums: BTreeMap<_, u64> =
             names.map(|name| (name, days.iter().map(|day| used(*day, name)).sum())).collect();
-        sums.retain(|name, sum| *sum > 0 || exists(*name));
+        sums.retain(|name, sum| *sum > 0 || reported(*name) > 0 || exists(*name));
         let rows = charged(sums, cost).into_iter().map(|(name, line)| {
             let peak = days.iter().filter(|day| used(**day, name) > 0).min_by_key(|day| Reverse(used(**day, name)));
             let named = || (0..model.pools.len()).filter(|pool| name_of(Some(*pool)) == name);
             let over = days.iter().filter(|day| named().any(|pool| model.is_over(**day, pool))).count();
             let (date, bytes) = (peak.map(|day| model.days[*day].date), peak.map_or(0, |day| used(*day, name)));
-            format!("{line} {} {bytes} {over} {}", or_null(date), name.is_some() && !exists(name))
+            format!("{line} {} {bytes} {over} {} {}", or_null(date), name.is_some() && !exists(name), reported(name))
         });
         rows.collect()
     }
@@ -133,17 +167,18 @@ impl Figures<'_> {
     }
 
     /// The users, and the groups.
-    pub(super) fn holders(&self, cost: u64) -> [Vec<String>; 2] {
+    pub(super) fn holders(&self, cost: u64, by_workers: bool, paying: &[&str]) -> [Vec<String>; 2] {
         let (mut users, mut memberships, mut groups) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (day, from, to) in self.seat_days() {
             for Holding { user, from, until } in self.holdings(from, to) {
+                let ms = (until - from) * if by_workers { self.model.workers_of(user) } else { 1 };
                 let latest = self.books.groups.range((user, 0)..=(user, day)).next_back();
-                *memberships.entry(latest.map(|(_, groups)| groups.clone()).unwrap_or_default()).or_insert(0) +=
-                    until - from;
-                *users.entry(Some(user)).or_insert(0) += until - from;
+                *memberships.entry(latest.map(|(_, groups)| groups.clone()).unwrap_or_default()).or_insert(0) += ms;
+                *users.entry(Some(user)).or_insert(0) += ms;
             }
         }
-        for (names, ms) in memberships {
+        for (mut names, ms) in memberships {
+            names.retain(|name| paying.is_empty() || paying.contains(name));
             let names: Vec<Option<&str>> =
                 if names.is_empty() { vec![None] } else { names.into_iter().map(Some).collect() };
             let count = names.len() as u64;
@@ -157,7 +192,7 @@ impl Figures<'_> {
     /// The seat type's summary, and its levels.
     pub(super) fn seat_demand(&self) -> (String, Vec<String>) {
         let (model, mut levels) = (self.model, BTreeMap::new());
-        for (day, from, to) in self.seat_days() {
+        for (day, from, to) in self.unbroken_seat_days() {
             let held = self.holdings(from, to);
             let edges: BTreeSet<u64> = held.iter().flat_map(|it| [it.from, it.until]).chain([from, to]).collect();
             for (begin, end) in edges.iter().zip(edges.iter().skip(1)) {
@@ -172,7 +207,7 @@ impl Figures<'_> {
         let enough =
             |percent: u64| or_null((0..).find(|seats| 100 * covered(*seats) >= percent * total).filter(|_| total > 0));
         let days = || self.days().into_iter().map(|day| &model.days[day]);
-        let highest = self.peaks().into_iter().max();
+        let highest = self.peaks(false).into_iter().max();
         let peak = highest.unwrap_or(0);
         let summary = format!(
             "{} {peak} {} {} {} {} {}",
@@ -188,10 +223,11 @@ impl Figures<'_> {
     }
 
     /// The daily peaks, unless no seat was held, and none was licensed while seat time was measured.
-    fn peaks(&self) -> Vec<u64> {
+    fn peaks(&self, of_workers: bool) -> Vec<u64> {
         let ran = self.days().into_iter().map(|day| &self.model.days[day]).filter(|day| day.ran);
-        let peaks: Vec<u64> = ran.map(|day| day.peak).collect();
-        let is_licensed = self.seat_days().iter().any(|(day, from, to)| from < to && self.model.quota(*day, SEATS) > 0);
+        let peaks: Vec<u64> = ran.map(|day| if of_workers { day.peak_workers } else { day.peak }).collect();
+        let is_licensed =
+            self.unbroken_seat_days().iter().any(|(day, from, to)| from < to && self.model.quota(*day, SEATS) > 0);
         if is_licensed || peaks.iter().any(|peak| *peak > 0) { peaks } else { Vec::new() }
     }
 
@@ -201,20 +237,25 @@ impl Figures<'_> {
         rows.filter(|(_, seats)| *seats > 0).map(|(day, seats)| format!("{} {seats} {}", day.date, day.peak)).collect()
     }
 
-    fn stack_days(&self, stack: &str) -> Vec<u64> {
-        self.volume_days().into_iter().map(|day| self.model.stack_used(day, stack)).collect()
+    /// The volume of all days with data, and of those that lack nothing.
+    fn stack_days(&self, stack: &str) -> (Vec<u64>, Vec<u64>) {
+        let used =
+            |day: &usize| self.adjusted(*day, |pool| pool.is_some_and(|pool| self.model.pools[pool].stack == stack));
+        let days = self.volume_days();
+        (days.iter().map(used).collect(), days.iter().filter(|day| !self.books.lost.contains(day)).map(used).collect())
     }
 
     pub(super) fn stacks(&self) -> Vec<String> {
         let model = self.model;
         let rows = STACKS.into_iter().filter_map(|stack| {
-            let days = self.stack_days(stack);
+            let (days, known) = self.stack_days(stack);
             let exists = !model.installed(stack).is_empty() || model.existing().any(|(_, pool)| pool.stack == stack);
-            let (peak, idle) = (days.iter().max().unwrap_or(&0), days.iter().filter(|used| **used == 0).count());
+            let (peak, idle) = (days.iter().max().unwrap_or(&0), known.iter().filter(|used| **used == 0).count());
             let is_over = |day: &usize| model.stack_used(*day, stack) > model.quota(*day, stack);
             let over = self.volume_days().into_iter().filter(is_over).count();
             let quota = if exists { model.quota(model.today(), stack) } else { 0 };
-            (exists || *peak > 0).then(|| format!("{stack} {quota} {peak} {idle} {over} {}", ranks(&days)))
+            let was_used = self.volume_days().into_iter().any(|day| model.stack_used(day, stack) > 0);
+            (exists || was_used).then(|| format!("{stack} {quota} {peak} {idle} {over} {}", ranks(&known)))
         });
         rows.collect()
     }
@@ -233,13 +274,13 @@ impl Figures<'_> {
             if license.stack == SEATS {
                 // Each seat has two workers.
                 for (kind, each) in [("seats", 1), ("workers", 2)] {
-                    let peaks: Vec<u64> = self.peaks().iter().map(|peak| each * peak).collect();
+                    let peaks = self.peaks(kind == "workers");
                     let used = above(&peaks, each * after);
                     lines.push(format!("L{index} {kind} {} {} {used} {}", each * before, each * after, ranks(&[])));
                 }
             } else {
-                let days = self.stack_days(license.stack);
-                lines.push(format!("L{index} quota_bytes {before} {after} {} {}", above(&days, after), ranks(&days)));
+                let (days, known) = self.stack_days(license.stack);
+                lines.push(format!("L{index} quota_bytes {before} {after} {} {}", above(&days, after), ranks(&known)));
             }
         }
         lines.extend(self.source_expiries(horizon));

@@ -1,10 +1,11 @@
 //! Requests a period's statement, renewal view and seat history, and compares every figure with the model's.
 
 use jiff::SignedDuration;
+use jiff::civil::Date;
 use serde_json::Value;
 
-use super::Run;
 use super::books::Figures;
+use super::{GROUPS, Run};
 
 const PERCENTILES: [&str; 4] = ["p50", "p90", "p95", "p99"];
 
@@ -34,6 +35,23 @@ fn expiries(renewals: &Value) -> Vec<String> {
     all
 }
 
+/// Lists the state of each day.
+fn states(coverage: &Value) -> String {
+    let days = items(&coverage["states"]).iter().flat_map(|range| {
+        let [from, to] = ["from", "to"].map(|field| line(range, field, "").parse::<Date>().expect("a date"));
+        vec![line(range, "state", ""); (to - from).get_days() as usize + 1]
+    });
+    days.collect::<Vec<_>>().join(" ")
+}
+
+fn pools(statement: &Value) -> Vec<String> {
+    let fields = "name used_bytes share_ppm cost_cents peak_day peak_bytes days_over deleted";
+    let row = |pool: &Value| {
+        format!("{} {}", line(pool, fields, ""), pool.get("reported_bytes").unwrap_or(&pool["used_bytes"]))
+    };
+    items(&statement["pools"]).iter().map(row).collect()
+}
+
 impl Run {
     /// Days are counted from the cluster's first day.
     pub(super) async fn compare(&mut self, from: i64, to: i64) {
@@ -45,10 +63,18 @@ impl Run {
         let renewals = pair.get(&format!("renewals?{period}&within={within}")).await;
         let history = pair.get(&format!("seats/review/history?{period}")).await;
 
+        let used_groups = lines(&seats["seat_types"][0]["groups"], "name", "");
+        let paying: Vec<&str> = GROUPS
+            .into_iter()
+            .filter(|group| used_groups.iter().any(|used| used == group) && self.dice.one_in(2))
+            .collect();
+        let by_workers =
+            paying.iter().fold(format!("{priced}&type=review&by=workers"), |path, group| path + "&group=" + group);
+        let workers = &pair.get(&by_workers).await["seat_types"][0];
+
         let figures = Figures { model: &pair.model, books: &self.books, from, to };
-        let ([users, groups], (demand, levels)) = (figures.holders(cost), figures.seat_demand());
+        let ([users, groups], (demand, levels)) = (figures.holders(cost, false, &[]), figures.seat_demand());
         let (holders, holder) = (&seats["seat_types"][0], "name held_ms share_ppm cost_cents");
-        let pool = "name used_bytes share_ppm cost_cents peak_day peak_bytes days_over deleted";
         let summary = "count peak_used never_used true_denials served waited_ms";
         let stack = "stack quota_bytes peak_bytes idle_days days_over";
         let coverage = [&renewals["volume_coverage"], &renewals["seat_coverage"]];
@@ -60,9 +86,14 @@ impl Run {
         let mut days = lines(&history["items"], "day count peak_used", "");
         let first = self.books.adopted.map(|(_, day, _)| date(day as i64).to_string());
         days.retain(|day| first.as_ref().is_some_and(|first| day >= first) && day.split(' ').nth(1) != Some("0"));
+        let [worker_users, worker_groups] = figures.holders(cost, true, &paying);
+        let worker = "name worker_ms share_ppm cost_cents";
         let checks = [
-            ("coverage", coverage.map(|it| line(it, "from days complete", "")).to_vec(), figures.coverage()),
-            ("pools", lines(&volume["pools"], pool, ""), figures.pools(cost)),
+            ("states", coverage.map(states).to_vec(), figures.states().map(|days| days.join(" ")).to_vec()),
+            ("users by workers", lines(&workers["users"], worker, ""), worker_users),
+            ("paying groups", lines(&workers["groups"], worker, ""), worker_groups),
+            ("coverage", coverage.map(|it| line(it, "from days complete final", "")).to_vec(), figures.coverage()),
+            ("pools", pools(&volume), figures.pools(cost)),
             ("users", lines(&holders["users"], holder, ""), users),
             ("groups", lines(&holders["groups"], holder, ""), groups),
             ("seat demand", lines(&renewals["seat_types"], summary, "percentiles"), vec![demand]),

@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use books::Books;
 use quartermaster::domain::account::user::UserCommand;
+use quartermaster::domain::accounting::adjustment::AdjustUsage;
 use quartermaster::domain::checkpoint::{Loader, encode_chunks};
+use quartermaster::domain::cluster::restore::RestoreCluster;
 use quartermaster::domain::cluster::settings::ChangeSettings;
 use quartermaster::domain::command::Command;
 use quartermaster::domain::name::{Name, Set};
 use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
-use quartermaster_testkit::world::system;
+use quartermaster::domain::time::{Day, Moment};
+use quartermaster_testkit::world::{self, system};
 use serde_json::json;
 
 use super::history::{Dice, SLAVES, ZONES, buy, change_licenses, change_pools, report_late};
@@ -41,6 +44,8 @@ enum Case {
     SeveralGroups,
     ServedFromQueue,
     Upgrade,
+    Adjustment,
+    Restore,
     Over400Days,
 }
 
@@ -56,7 +61,8 @@ impl Run {
     /// Every fifth history begins under rules version 7, and one in a hundred outlasts the archive.
     async fn play(seed: u64) -> Run {
         let is_old = seed.is_multiple_of(5);
-        let pair = Pair::new(if is_old { RULES_7 } else { NEWEST_RULES });
+        let mut pair = Pair::new(if is_old { RULES_7 } else { NEWEST_RULES });
+        pair.model.light_users = &["u1", "u3"];
         let books = Books { adopted: (!is_old).then_some((BEGIN, 0, false)), ..Books::default() };
         let mut run = Run { pair, dice: Dice(seed), books, deleted: BTreeSet::new(), cases: BTreeSet::new() };
         let settings = ChangeSettings { retention_days: Some(RETENTION_DAYS as u32), ..ChangeSettings::default() };
@@ -117,7 +123,57 @@ impl Run {
                 model.sessions.iter().any(|it| it.borrowed && it.ends < to).then_some(Case::BorrowEndsInOutage),
             );
         }
+
+        let before = self.pair.model.today();
+        let is_restored = is_down && self.dice.one_in(4);
+        if is_restored {
+            self.restore(to);
+        }
         self.pair.pass(to, is_down, None).await;
+
+        // Reports are accepted for three closed days.
+        let after = self.pair.model.today();
+        if is_restored {
+            self.books.lost.extend(before..=after);
+        } else if after > before + 3 {
+            self.books.lost.insert(before);
+        }
+    }
+
+    /// Treats the current state as a backup that is restored at a later time.
+    fn restore(&mut self, at: u64) {
+        // The model does not know how a restore extends leases.
+        while !self.pair.model.sessions.is_empty() {
+            let user = self.pair.model.sessions[0].user;
+            self.delete(user);
+        }
+
+        let from = self.pair.cluster.in_memory.view().state.cluster_id.clone();
+        let cluster_id = format!("restored-{at}").into();
+        let restore = RestoreCluster { from, cluster_id, now: Moment(at), ..world::restore() };
+        self.pair.cluster.in_memory.submit(system(), None, Command::RestoreCluster(Box::new(restore)));
+        self.cases.insert(Case::Restore);
+    }
+
+    /// Adjusts a pool that has reported on some day, unless its name is ambiguous.
+    fn adjust(&mut self) {
+        let model = &self.pair.model;
+        let day = model.today().saturating_sub(self.dice.below(9) as usize).max(self.books.first_kept);
+        let Some(&(_, pool, _)) = model.days[day].reports.last() else { return };
+        let name = pool.map(|pool| model.pools[pool].name.as_str());
+        if model.pools.iter().filter(|other| Some(other.name.as_str()) == name).count() > 1 {
+            return;
+        }
+
+        let bytes = 10 * self.dice.below(20) as i64 - 120;
+        let is_valid = model.days[day].used(|_, other| other == pool).checked_add_signed(bytes).is_some();
+        let date = Day((BEGIN / DAY) as u32 + day as u32);
+        let adjust = AdjustUsage { day: date, pool: name.map(Name::from), index: None, bytes, reason: "wrong".into() };
+        assert_eq!(self.pair.accepts("admin", Command::AdjustUsage(Box::new(adjust))), is_valid);
+        if is_valid {
+            self.books.adjustments.insert((day, pool), bytes);
+            self.cases.insert(Case::Adjustment);
+        }
     }
 
     async fn act(&mut self) {
@@ -125,11 +181,15 @@ impl Run {
         match dice.below(100) {
             0..20 => pair.report(dice.pick(&SLAVES), pair.model.now, 10 * (1 + dice.below(12))),
             20..26 => report_late(pair, dice),
-            26..66 => self.use_seats(),
+            26..31 => self.adjust(),
+            31..66 => self.use_seats(),
             66..76 => change_licenses(pair, dice),
             76..85 => change_pools(pair, dice, &SLAVES[..2]),
             85..92 => self.change_groups(),
-            92..95 => self.delete_user(),
+            92..95 => {
+                let user = self.any_user();
+                self.delete(user);
+            }
             95..98 => self.read_source().await,
             _ => {
                 pair.set_zone(dice.pick(&ZONES));
@@ -188,8 +248,7 @@ impl Run {
         }
     }
 
-    fn delete_user(&mut self) {
-        let user = self.any_user();
+    fn delete(&mut self, user: &'static str) {
         self.administer(UserCommand::DeleteUser { name: user.into() });
         self.deleted.insert(user);
         // The user leaves the queue first, so that none of their own seats is granted to them.
