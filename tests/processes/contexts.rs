@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use quartermaster_testkit::{Command, MockServer, Reaction, assert_contains, free_address, skip, temp_dir};
+use quartermaster_testkit::{Command, MockServer, Reaction, assert_contains, free_address, skip, temp_dir, wait_for};
 
 use crate::harness::{ADMIN, Cluster};
 use crate::node::{BINARY, quartermaster};
@@ -216,6 +216,39 @@ fn a_first_login_under_sudo_creates_files_that_the_user_owns() {
     for path in [".config", ".config/quartermaster", ".config/quartermaster/contexts.toml"] {
         assert_eq!(fs::metadata(home.join(path)).unwrap().uid(), owner, "{path}");
     }
+}
+
+#[test]
+fn a_server_name_replaces_the_host_and_is_saved_with_the_login() {
+    let mut cluster = Cluster::encrypted();
+    let home = &cluster.path("home");
+    let [certificate, key] = ["public.pem", "public-key.pem"].map(|name| cluster.path(name).display().to_string());
+    Command::new("openssl")
+        .args("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=public")
+        .args("-addext subjectAltName=DNS:licenses.example -addext basicConstraints=CA:FALSE")
+        .args(format!("-out {certificate} -keyout {key}"))
+        .run()
+        .succeeds();
+    cluster.kill_all();
+    cluster.nodes[0].arguments.extend(["--tls-cert", &certificate, "--tls-key", &key].map(str::to_owned));
+    cluster.start_all();
+
+    let sign_in = |flags: &str| in_home(home, &format!("{} {flags}", login(&cluster))).current_dir(cluster.path(""));
+    wait_for("the login", || sign_in("--ca public.pem --tls-server-name licenses.example").run().into_result());
+    in_home(home, "pool list").run().succeeds();
+
+    for (flags, code, message) in [
+        ("--tls-server-name=", 3, "in --addr or --tls-server-name"),
+        ("--tls-server-name other.example", 3, "not valid for other.example"),
+        ("--tls-server-name licenses.example:8089", 2, "invalid TLS server name"),
+        ("--tls-server-name licenses.example --ca operator/ca.pem", 3, "is not the CA of this node"),
+    ] {
+        sign_in(flags).run().exits(code).prints_to_stderr(message);
+    }
+
+    // Without a saved login or --ca, the system's CAs are trusted.
+    let fresh = sign_in("--tls-server-name licenses.example").env("HOME", cluster.path("other-home"));
+    fresh.env("SSL_CERT_FILE", &certificate).run().succeeds();
 }
 
 #[test]

@@ -31,6 +31,9 @@ pub(super) struct ClientOptions {
     /// PEM file with the CA certificate used to verify the nodes [default: the system's trusted CAs]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
+    /// Name that the nodes' certificates must be valid for [default: the host in each address]
+    #[arg(long, global = true, env = "QUARTERMASTER_TLS_SERVER_NAME", value_name = "NAME")]
+    tls_server_name: Option<String>,
     /// HTTP proxy to connect through, such as `http://proxy.example:3128`; HTTPS_PROXY is ignored
     #[arg(long, global = true, env = "QUARTERMASTER_PROXY", hide_env_values = true, value_name = "URL")]
     proxy: Option<String>,
@@ -141,7 +144,8 @@ impl ClientOptions {
             }),
             Some(Cause::Untrusted) => match &self.ca {
                 Some(file) => Some(format!(
-                    "{} is not the CA of this node: use the ca.pem from its cluster's operator directory",
+                    "{} is not the CA of this node: use the ca.pem from its cluster's operator directory, and append \
+                     the issuer's CA if the node has a certificate from elsewhere",
                     file.display()
                 )),
                 None => name.map(|name| {
@@ -150,6 +154,9 @@ impl ClientOptions {
                     )
                 }),
             },
+            Some(Cause::OtherName) => self.tls_server_name().map(|name| {
+                format!("the node's certificate is not valid for {name}: set --tls-server-name to a name that it lists")
+            }),
             None => None,
         };
         match hint {
@@ -326,6 +333,12 @@ impl ClientOptions {
         self.proxy.as_deref().or_else(|| self.stored()?.proxy.as_deref()).filter(|url| !url.is_empty())
     }
 
+    /// Returns the name to verify certificates for. An empty `--tls-server-name` overrides the one in the context.
+    pub(super) fn tls_server_name(&self) -> Option<&str> {
+        let name = self.tls_server_name.as_deref().or_else(|| self.stored()?.tls_server_name.as_deref());
+        name.filter(|name| !name.is_empty())
+    }
+
     fn given_nodes(&self) -> Vec<String> {
         self.addr.iter().filter(|node| !node.trim().is_empty()).cloned().collect()
     }
@@ -334,9 +347,13 @@ impl ClientOptions {
         self.stored.as_ref().map(|(_, stored)| stored)
     }
 
-    /// Returns the context's token, unless `--ca` differs from its CA: another cluster may then be at the same address.
+    /// Returns the context's token, unless `--ca` or `--tls-server-name` differs from the context's: another cluster may
+    /// then be at the same address.
     fn stored_token(&self) -> Result<Option<Secret>, Failure> {
-        let Some(Stored { token: Some(token), ca, .. }) = self.stored() else { return Ok(None) };
+        let Some(Stored { token: Some(token), ca, tls_server_name, .. }) = self.stored() else { return Ok(None) };
+        if self.tls_server_name() != tls_server_name.as_deref() {
+            return Ok(None);
+        }
         let lines = |pem: &String| pem.split_whitespace().collect::<String>();
         Ok((self.ca_text()?.as_ref().map(lines) == ca.as_ref().map(lines)).then(|| Secret::new(token)))
     }
@@ -362,8 +379,8 @@ impl ClientOptions {
     fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
         let config = self.config_with(credential)?;
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
-        super::times::set_cluster(&config, proxy.as_ref(), id_token);
-        let client = Client::with_proxy(config, proxy)?;
+        super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token);
+        let client = Client::with_server_name(config, proxy, self.tls_server_name())?;
         let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,

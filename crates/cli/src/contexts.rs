@@ -43,6 +43,8 @@ pub(super) struct Stored {
     pub(super) is_private: bool,
     /// The CA certificates in PEM, or `None` to use the system's.
     pub(super) ca: Option<String>,
+    /// The name that certificates are verified for, or `None` to use the host in each address.
+    pub(super) tls_server_name: Option<String>,
     /// The URL of the HTTP proxy, which may contain a password.
     pub(super) proxy: Option<String>,
 }

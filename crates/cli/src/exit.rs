@@ -109,6 +109,8 @@ pub(super) enum Cause {
     Unreachable,
     /// A node's certificate is not signed by a trusted CA.
     Untrusted,
+    /// The node's certificate is not valid for the expected name.
+    OtherName,
     /// The credentials are missing or invalid.
     Unauthenticated,
 }
@@ -229,10 +231,11 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     let has_web_port = |attempt: &&Attempt| matches!(port_of(&attempt.node), Ok(80 | 443));
     let hint = if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
         let host = host(attempt);
-        format!(
-            "the node's certificate is not valid for {host}: connect with a name that it lists, or renew it with \
-             `quartermaster cluster prepare --host {host} NODE`"
-        )
+        let hint = format!(
+            "the node's certificate is not valid for {host}: use a name that it lists in --addr or --tls-server-name; \
+             if it is from the cluster's CA, you can renew it with `quartermaster cluster prepare --host {host} NODE`"
+        );
+        return (Some(Cause::OtherName), hint);
     } else if find(AttemptKind::CertificateExpired).is_some() {
         "the node's certificate has expired, or this machine's clock is ahead: check `date`, then renew the certificate \
          with `quartermaster cluster cert`"

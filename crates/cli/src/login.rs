@@ -88,16 +88,21 @@ impl Login {
         // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
         // because a user who only takes seats may not read the cluster.
         let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
-        let ca = context.client.ca_text()?;
-        let proxy = context.client.proxy_url().map(str::to_owned);
+        let login = Stored {
+            addr: client.nodes(),
+            user: user.clone(),
+            ca: context.client.ca_text()?,
+            tls_server_name: context.client.tls_server_name().map(str::to_owned),
+            proxy: context.client.proxy_url().map(str::to_owned),
+            ..Stored::default()
+        };
 
         // A restricted token cannot create another one.
         if self.token.out.is_none()
             && let Some(Token { expires, .. }) = own_restricted_token(&client, &identity).await
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
-            let login =
-                Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, proxy, is_private: false };
+            let login = Stored { token, expires, ..login };
             announce(context, &user, store(context, login, cluster)?).await;
             return Ok(());
         }
@@ -105,7 +110,7 @@ impl Login {
         let made = self.token.request(context, &client).await?;
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
         let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
-        let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, proxy, is_private };
+        let login = Stored { token, expires, is_private, ..login };
         // The token is printed before it is stored, so that a failure leaves the previous login as it was.
         let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
         let is_unread = shown == Err(Failure::broken_pipe());
@@ -195,7 +200,10 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 /// own addresses, which may be those of another cluster.
 async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     const SEE: &str = "see quartermaster token list";
-    let Some(Stored { addr, token: Some(token), expires, ca, proxy, is_private, .. }) = replaced else { return };
+    let Some(Stored { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, .. }) = replaced
+    else {
+        return;
+    };
     if expires.is_some_and(|end| end.millis() <= now().0) {
         return;
     }
@@ -209,7 +217,8 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
         timeout: Some(context.client.timeout()),
         ..ClientConfig::default()
     };
-    let connect = || Client::with_proxy(config, proxy.as_deref().map(Proxy::new).transpose()?);
+    let connect =
+        || Client::with_server_name(config, proxy.as_deref().map(Proxy::new).transpose()?, tls_server_name.as_deref());
     match async { revoke_own(&connect()?).await }.await {
         Ok(()) => context.out.say("the previous token was revoked"),
         Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),

@@ -16,7 +16,7 @@ use quartermaster_replica::Zone;
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
-type Connection = (ClientConfig, Option<Proxy>, Option<IdToken>);
+type Connection = (ClientConfig, Option<Proxy>, Option<String>, Option<IdToken>);
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static CLUSTER: Mutex<Option<Connection>> = Mutex::new(None);
@@ -28,8 +28,14 @@ pub(super) fn enable() {
 }
 
 /// Sets the cluster to request the time zone from.
-pub(super) fn set_cluster(config: &ClientConfig, proxy: Option<&Proxy>, id_token: Option<&IdToken>) {
-    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) = Some((config.clone(), proxy.cloned(), id_token.cloned()));
+pub(super) fn set_cluster(
+    config: &ClientConfig,
+    proxy: Option<&Proxy>,
+    server_name: Option<&str>,
+    id_token: Option<&IdToken>,
+) {
+    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) =
+        Some((config.clone(), proxy.cloned(), server_name.map(str::to_owned), id_token.cloned()));
 }
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
@@ -88,15 +94,16 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let (mut config, proxy, id_token) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    let (mut config, proxy, server_name, id_token) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
     if let Some(id_token) = id_token {
         config.credential = Credential::Bearer(id_token.current_login()?);
     }
     config.timeout = Some(config.timeout.map_or(MAX_LOOKUP_TIME, |timeout| timeout.min(MAX_LOOKUP_TIME)));
-    let request = async {
+    let request = async move {
         // A stale read also works without a quorum, when `status` is needed most.
         let request = Request::get(["settings"]).query("consistency", "stale");
-        let settings = Client::with_proxy(config, proxy).ok()?.send(request).await.ok()?.json().ok()?;
+        let client = Client::with_server_name(config, proxy, server_name.as_deref()).ok()?;
+        let settings = client.send(request).await.ok()?.json().ok()?;
         settings[name!(Settings.zone)].as_str().map(str::to_owned)
     };
     let thread = std::thread::Builder::new().spawn(|| {

@@ -84,6 +84,7 @@ mod reads;
 mod request;
 mod seat;
 mod send;
+mod server_name;
 mod statement;
 mod tls;
 mod usage;
@@ -286,7 +287,20 @@ impl Client {
     /// # Errors
     /// See [`Client::new`].
     pub fn with_proxy(config: ClientConfig, proxy: Option<Proxy>) -> Result<Client, ClientError> {
-        Client::simulated(config, proxy, Simulation::default())
+        Client::with_server_name(config, proxy, None)
+    }
+
+    /// Like [`Client::with_proxy`], but the nodes' certificates must be valid for `server_name`, if there is one,
+    /// instead of for the hosts in their addresses. Use this to connect through a tunnel or a forwarded port.
+    ///
+    /// # Errors
+    /// See [`Client::new`]. Also fails if `server_name` is neither a host name nor an IP address.
+    pub fn with_server_name(
+        config: ClientConfig,
+        proxy: Option<Proxy>,
+        server_name: Option<&str>,
+    ) -> Result<Client, ClientError> {
+        Client::build(config, proxy, server_name, Simulation::default())
     }
 
     /// Like [`Client::with_proxy`], for a load generator.
@@ -294,6 +308,15 @@ impl Client {
     pub fn simulated(
         config: ClientConfig,
         proxy: Option<Proxy>,
+        simulation: Simulation,
+    ) -> Result<Client, ClientError> {
+        Client::build(config, proxy, None, simulation)
+    }
+
+    fn build(
+        config: ClientConfig,
+        proxy: Option<Proxy>,
+        server_name: Option<&str>,
         simulation: Simulation,
     ) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
@@ -305,7 +328,7 @@ impl Client {
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: tls::node_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref(), simulation)?,
+            http: tls::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)?,
             keeps_connections: simulation.keeps_connections,
             proxy: proxy.filter(|_| needs_tls),
             has_own_ca: config.ca_pem.is_some(),

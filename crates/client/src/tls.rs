@@ -1,11 +1,15 @@
 //! The client's connection pool and its trusted certificates.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_types::text;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
 
 use super::connect_timeout::Connector;
+use super::server_name::FixedName;
 use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy, Simulation};
 
 /// How long an unused connection is kept. The next report or heartbeat comes after the node would have closed it anyway.
@@ -20,12 +24,13 @@ pub fn http_client(
     needs_tls: bool,
     proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, ClientError> {
-    build(|| reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT), ca_pem, needs_tls, proxy)
+    build(|| reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT), ca_pem, None, needs_tls, proxy)
 }
 
 /// Like [`http_client`], but each request sets its own timeout for connecting.
 pub(crate) fn node_client(
     ca_pem: Option<&[u8]>,
+    server_name: Option<&str>,
     needs_tls: bool,
     proxy: Option<&Proxy>,
     simulation: Simulation,
@@ -36,12 +41,13 @@ pub(crate) fn node_client(
             .local_address(simulation.address);
         if simulation.keeps_connections { builder } else { builder.pool_idle_timeout(IDLE_TIMEOUT) }
     };
-    build(new_builder, ca_pem, needs_tls, proxy)
+    build(new_builder, ca_pem, server_name, needs_tls, proxy)
 }
 
 fn build(
     new_builder: impl Fn() -> reqwest::ClientBuilder,
     ca_pem: Option<&[u8]>,
+    server_name: Option<&str>,
     needs_tls: bool,
     proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, ClientError> {
@@ -62,20 +68,46 @@ fn build(
             None => builder,
         }
     };
-    let built = match ca_pem {
-        Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),
-        None if needs_tls => {
-            let why = "no system CA certificates found; specify the cluster's ca.pem, for example with --ca";
-            return builder().build().map_err(|error| ClientError::Config(format!("{why} ({error})")));
-        }
+    let built = if ca_pem.is_some() || (needs_tls && server_name.is_some()) {
+        builder().tls_backend_preconfigured(config(ca_pem, server_name)?).build()
+    } else if needs_tls {
+        return builder().build().map_err(no_system_roots);
+    } else {
         // A machine without any CA certificates can still use plain HTTP.
-        None => builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build()),
+        builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build())
     };
-    built.map_err(|error| ClientError::Config(format!("cannot create the TLS client: {error}")))
+    built.map_err(cannot_create)
 }
 
-/// Creates a TLS configuration that trusts only the CA certificates in `pem`.
-fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
+fn no_system_roots(error: impl Display) -> ClientError {
+    let why = "no system CA certificates found; specify the cluster's ca.pem, for example with --ca";
+    ClientError::Config(format!("{why} ({error})"))
+}
+
+fn cannot_create(error: impl Display) -> ClientError {
+    ClientError::Config(format!("cannot create the TLS client: {error}"))
+}
+
+/// Creates a TLS configuration that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
+fn config(ca_pem: Option<&[u8]>, server_name: Option<&str>) -> Result<rustls::ClientConfig, ClientError> {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let mut verifier: Arc<dyn ServerCertVerifier> = match ca_pem {
+        Some(pem) => WebPkiServerVerifier::builder_with_provider(Arc::new(roots(pem)?), Arc::clone(&provider))
+            .build()
+            .map_err(cannot_create)?,
+        None => Arc::new(rustls_platform_verifier::Verifier::new(Arc::clone(&provider)).map_err(no_system_roots)?),
+    };
+    if let Some(name) = server_name {
+        verifier = Arc::new(FixedName::new(name, verifier)?);
+    }
+
+    let builder = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(cannot_create)?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+}
+
+fn roots(pem: &[u8]) -> Result<rustls::RootCertStore, ClientError> {
     use rustls::pki_types::CertificateDer;
     use rustls::pki_types::pem::PemObject as _;
     let bad = |why: String| ClientError::Config(format!("invalid CA file: {why}"));
@@ -90,9 +122,5 @@ fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
         let why = text::decode(pem).err().map(|error| error.to_string());
         return Err(bad(why.unwrap_or_else(|| "no PEM certificate found".to_owned())));
     }
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let builder = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| bad(error.to_string()))?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+    Ok(roots)
 }
