@@ -1,6 +1,6 @@
 //! Attention items about a cluster's nodes and backups, each with a next step.
 
-use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
+use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
 use super::{backup_error, disk, furthest, is_rejected, next_upgrade_step, time_problem, why_not_working};
@@ -70,6 +70,7 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     }
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
+    items.extend(shared_machine(cluster));
     items.extend(backup(cluster));
     items.extend(
         next_upgrade_step(cluster)
@@ -172,6 +173,20 @@ fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
 fn overload(member: &Member) -> AttentionItem {
     let text = format!("node {} is overloaded, and is telling some clients to come back later", member.name);
     warning("node_overloaded", text).next("check the node's log, and see \"Overload\" in docs/sizing.md", "")
+}
+
+/// Returns a warning if several voters share a machine, and the others are not a majority.
+fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
+    let voters: Vec<&Member> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
+    let machines = || voters.iter().filter_map(|voter| voter.machine.as_deref());
+    let (count, machine) = machines().map(|name| (machines().filter(|other| *other == name).count(), name)).max()?;
+    if count < 2 || count * 2 < voters.len() {
+        return None;
+    }
+
+    let text = format!("{count} of {} voters run on machine {machine}: the cluster stops if it fails", voters.len());
+    let step = "move nodes to other machines, one at a time; see \"Machines\" in docs/kubernetes.md";
+    Some(warning("shared_machine", text).next(step, ""))
 }
 
 /// Returns a warning if a member's lookups of its peers fail or are slow.

@@ -158,6 +158,26 @@ mod tests {
     }
 
     #[test]
+    fn a_machine_whose_failure_would_stop_the_cluster_is_a_warning() {
+        // Each letter is a member's machine. Learners are in uppercase, and `?` is unknown.
+        let warns = |machines: &str| {
+            let members = (0..).zip(machines.chars()).map(|(id, letter)| Member {
+                machine: (letter != '?').then(|| letter.to_lowercase().to_string()),
+                role: if letter.is_uppercase() { MemberRole::Learner } else { MemberRole::Follower },
+                ..member(id)
+            });
+            let cluster = Cluster { members: members.collect(), ..Cluster::default() };
+            attention(&cluster, |time| time.to_string()).iter().any(|item| item.kind == "shared_machine")
+        };
+        for machines in ["aaa", "aba", "a?a", "aabc", "ababa", "aabCD"] {
+            assert!(warns(machines), "{machines}");
+        }
+        for machines in ["a", "ab", "abc", "???", "a??", "aabbc", "abcAA"] {
+            assert!(!warns(machines), "{machines}");
+        }
+    }
+
+    #[test]
     fn an_upgrade_has_a_next_step_until_it_is_finalized() {
         let step = |rules, newest: [Option<u32>; 2]| {
             let members = (0..).zip(newest).map(|(id, newest_rules)| Member { newest_rules, ..member(id) }).collect();

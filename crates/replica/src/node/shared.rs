@@ -159,6 +159,8 @@ pub(crate) struct Shared {
     pub peer_obstacles: PeerObstacles,
     /// True if this node can make scheduled backups.
     pub has_backup_folder: bool,
+    /// The name of the machine that this node runs on, if known.
+    pub machine: Option<String>,
     /// See [`FlushPolicy::drop_when_full`](crate::FlushPolicy::drop_when_full).
     pub drop_when_full: bool,
     /// True once this process has caught up with a leader that a majority confirmed.

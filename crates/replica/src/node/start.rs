@@ -75,6 +75,8 @@ pub struct Options {
     pub flush_policy: FlushPolicy,
     /// True if this node can make scheduled backups. Peers are told, so that they can warn if no node can.
     pub has_backup_folder: bool,
+    /// The name of the machine that this node runs on. Peers are told, so that they can warn if it has a majority.
+    pub machine: Option<String>,
     /// The threads that read the state.
     pub readers: Readers,
     /// True if the cluster has adopted newer rules than version 0.1 supports, so that version's file formats are no
@@ -160,7 +162,6 @@ pub(crate) async fn start(
     let (proposals, queue) = batcher::queue();
     let (reads, readers) = linearizable::queue();
     let (flusher, orders) = Flusher::new(&position);
-    let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
     let published = PublishedState::new(applied_state.publish(&position), options.readers);
     if let Some(on_rules) = &options.on_rules {
         on_rules(applied_state.ledger.state.rules).map_err(StartError::other)?;
@@ -180,7 +181,7 @@ pub(crate) async fn start(
         proposals,
         reads,
         followers: Followers::default(),
-        peers: Peers::with_addresses(local, options.peer_address.clone()),
+        peers: peers(&options),
         peer_statuses: PeerStatuses::default(),
         snapshots: Snapshots::default(),
         backups: Turns::default(),
@@ -192,6 +193,7 @@ pub(crate) async fn start(
         busy: busy::Busy::default(),
         peer_obstacles: PeerObstacles::default(),
         has_backup_folder: options.has_backup_folder,
+        machine: options.machine.clone(),
         drop_when_full: options.flush_policy.drop_when_full,
         has_served: false.into(),
         history_reads: Arc::default(),
@@ -217,6 +219,11 @@ pub(crate) async fn start(
         check_history(&shared).await?;
     }
     run(shared, raft, handle, listener, first, (queue, readers), options.flush_policy)
+}
+
+fn peers(options: &Options) -> Peers {
+    let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
+    Peers::with_addresses(local, options.peer_address.clone())
 }
 
 /// Builds openraft, which applies the committed log entries after the loaded state.

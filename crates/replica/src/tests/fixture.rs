@@ -195,6 +195,7 @@ impl Fixture {
             timing: self.timing,
             flush_policy: self.flush_policy,
             has_backup_folder: false,
+            machine: None,
             readers: Readers::SameThread,
             is_upgraded: false,
             on_sync: None,

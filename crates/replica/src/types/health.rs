@@ -86,6 +86,9 @@ pub struct Obstacles {
     /// True if the node has turned clients away within the last minute. Peers ask for this in a separate message.
     #[serde(skip)]
     pub is_overloaded: bool,
+    /// The machine that the node runs on, which it may share with others. Peers ask for this in a separate message.
+    #[serde(skip)]
+    pub machine: Option<String>,
 }
 
 /// A peer's host name whose lookup is failing or slow.

@@ -27,6 +27,8 @@ const DEFAULT_LOG: &str = "info,openraft=error";
 const MAX_CONFIG_BYTES: usize = 1 << 20;
 /// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
 const MIN_HEARTBEAT_MS: u64 = 10;
+/// Maximum length of a machine's name, which is that of a host name.
+const MAX_MACHINE_BYTES: usize = 253;
 /// The values that a cluster accepts for its retention in bytes.
 const RETENTION_BYTES: RangeInclusive<u64> = (64 << 20)..=(1 << 50);
 
@@ -110,6 +112,9 @@ pub struct Settings {
     #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub drop_when_full: Option<bool>,
+    /// Name of the machine that hosts this node; `status` warns if the cluster depends on one machine [default: none]
+    #[arg(long, env = "QUARTERMASTER_MACHINE", value_name = "NAME")]
+    pub machine: Option<String>,
     /// Retention, in bytes, of a cluster that this node creates from its prepared file; an existing cluster keeps its
     /// own [default: 64GB]
     #[arg(long, env = "QUARTERMASTER_INITIAL_RETENTION_BYTES", value_name = "BYTES")]
@@ -187,6 +192,8 @@ pub struct NodeConfig {
     pub backup_folder: Option<PathBuf>,
     /// Whether the oldest usage records are dropped early when the disk is nearly full.
     pub drop_when_full: bool,
+    /// The name of the machine that hosts this node.
+    pub machine: Option<String>,
     /// The retention of a cluster that this node creates from its prepared file.
     pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections.
@@ -268,6 +275,7 @@ impl Settings {
             license_folder: self.license_folder.or(under.license_folder),
             backup_folder: self.backup_folder.or(under.backup_folder),
             drop_when_full: self.drop_when_full.or(under.drop_when_full),
+            machine: self.machine.or(under.machine),
             initial_retention_bytes: self.initial_retention_bytes.or(under.initial_retention_bytes),
             connections: self.connections.or(under.connections),
             connections_per_address: self.connections_per_address.or(under.connections_per_address),
@@ -309,6 +317,7 @@ impl Settings {
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
             drop_when_full: self.drop_when_full.unwrap_or(true),
+            machine: self.machine.filter(|name| !name.is_empty()),
             initial_retention_bytes: self.initial_retention_bytes,
             connections: self.connections.unwrap_or(16_384),
             connections_per_address: self.connections_per_address,
@@ -379,6 +388,9 @@ impl NodeConfig {
         if self.initial_retention_bytes.is_some_and(|bytes| !RETENTION_BYTES.contains(&bytes)) {
             let (min, max) = RETENTION_BYTES.into_inner();
             return Err(invalid(format!("initial_retention_bytes must be between {min} and {max}")));
+        }
+        if self.machine.as_ref().is_some_and(|name| name.len() > MAX_MACHINE_BYTES || name.contains(char::is_control)) {
+            return Err(invalid(format!("machine must be a single line of at most {MAX_MACHINE_BYTES} bytes")));
         }
         folders::check(self)?;
         oidc::check(&self.oidc).map_err(invalid)?;

@@ -32,6 +32,12 @@ pub enum NodeError {
     LogFilter { filter: String, source: ParseError },
     #[error("cannot open {}: {source}", path.display())]
     Open { path: PathBuf, source: io::Error },
+    #[error(
+        "cannot open {}: {source}; run the node as the directory's owner, or on Kubernetes, change fsGroup along with \
+         runAsUser",
+        path.display()
+    )]
+    OpenDenied { path: PathBuf, source: io::Error },
     #[error("another node is using {}: {source}", dir.display())]
     Locked { dir: PathBuf, source: io::Error },
     #[error("cannot listen on {address}: {source}")]

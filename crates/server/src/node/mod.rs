@@ -160,7 +160,10 @@ fn request_threads() -> usize {
 pub fn lock(data_dir: &Path) -> Result<File, NodeError> {
     let path = data_dir.join(LOCK_FILE);
     let open = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = open.map_err(|source| NodeError::Open { path, source })?;
+    let file = open.map_err(|source| match source.kind() {
+        std::io::ErrorKind::PermissionDenied => NodeError::OpenDenied { path, source },
+        _ => NodeError::Open { path, source },
+    })?;
     lock_file(data_dir, file)
 }
 
@@ -347,6 +350,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
             election_max_ms: ms(config.election.1),
         },
         has_backup_folder: config.backup_folder.is_some(),
+        machine: config.machine.clone(),
         flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),

@@ -136,6 +136,9 @@ pub struct Member {
     /// True if the node has turned clients away within the last minute; otherwise absent. Reported since version 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
+    /// The node's `machine` setting; absent if it is not set or the node is down. Reported since version 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
     /// The peer host names that the node resolves slowly or not at all; absent if there are none. Reported since
     /// version 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -30,6 +30,7 @@ impl Obstacles {
                 room,
                 lacks_backup_folder: !shared.has_backup_folder,
                 is_overloaded: shared.overload.is_current(),
+                machine: shared.machine.clone(),
             };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
@@ -54,10 +55,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 async fn poll_peers(shared: &Shared) {
     let ask = |node: u64| async move {
         let call = |call| shared.peers.call(node, call, Instant::now() + POLL_INTERVAL);
-        let (obstacles, overload) = tokio::join!(call(PeerCall::Obstacles), call(PeerCall::IsOverloaded));
+        let (obstacles, overload, machine) =
+            tokio::join!(call(PeerCall::Obstacles), call(PeerCall::IsOverloaded), call(PeerCall::Machine));
         if let Ok(PeerReply::Obstacles(obstacles)) = obstacles {
             let is_overloaded = matches!(overload, Ok(PeerReply::IsOverloaded(true)));
-            shared.peer_obstacles.lock().insert(node, Obstacles { is_overloaded, ..obstacles });
+            let machine = if let Ok(PeerReply::Machine(machine)) = machine { machine } else { None };
+            shared.peer_obstacles.lock().insert(node, Obstacles { is_overloaded, machine, ..obstacles });
         }
     };
     loop {

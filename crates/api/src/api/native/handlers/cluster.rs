@@ -235,6 +235,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         takes_writes: health.map(|health| health.takes_writes),
         busy: member.obstacles.is_busy,
         overloaded: member.obstacles.is_overloaded,
+        machine: member.obstacles.machine.clone(),
         lookup_problems: (member.obstacles.lookups.iter().cloned())
             .map(|lookup| schema::LookupProblem {
                 host: lookup.host,
