@@ -1,4 +1,5 @@
 # Runs the agent as a sidecar of a log shipper, on Kubernetes 1.29 or newer. It measures what the shipper's recipe does.
+# The shipper reads the machine's logs, which needs a privileged namespace; otherwise, see kubernetes-restricted.yaml.
 #
 #   kubectl create configmap shipper --from-file fluent-bit/
 #   kubectl create secret generic shipper --from-file ca.pem --from-file shippers.password
@@ -45,6 +46,7 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
+            seccompProfile: { type: RuntimeDefault }
           volumeMounts:
             - { name: config, mountPath: /etc/shipper, readOnly: true }
             - { name: credentials, mountPath: /etc/quartermaster, readOnly: true }
