@@ -12,6 +12,8 @@ imagePullSecrets: []
 nodesSecret: ""
 # A Secret with tls.crt and tls.key for the API, such as one from cert-manager. If empty, the cluster's own CA is used.
 tlsSecret: ""
+# A name that this certificate is valid for. The client Job needs it unless the certificate lists the pods' host names.
+tlsServerName: ""
 
 # Node settings, using the keys listed in docs/configuration.md.
 settings:
@@ -46,8 +48,11 @@ storage:
 rollout:
   # If false, Kubernetes replaces the pods itself, even if another pod is down. That can cause an outage.
   enabled: true
-  # Defaults to `image`. It must be version 0.4 or later.
+  # Defaults to `image`. A version before 0.5 cannot be used.
   image: ""
+  # For example, to keep the pod out of a service mesh.
+  podAnnotations: {}
+  # Unless you change these, the chart adds limits of 100m and 128Mi.
   resources:
     requests: { cpu: 10m, memory: 32Mi }
 
@@ -77,6 +82,7 @@ resources:
   requests: { cpu: 250m, memory: 512Mi }
 
 # OpenShift assigns its own ids, so set the first three values to null there.
+# If you change runAsUser later, also change fsGroup, so that the new user gets access to the existing files.
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532
@@ -87,6 +93,8 @@ podSecurityContext:
 
 # If empty, the nodes are spread across different machines where possible.
 affinity: {}
+# If true, a pod stays pending rather than share a machine with another node. This rule is added to `affinity`.
+requireSeparateMachines: false
 # If empty, the nodes are spread across different zones where possible. `labelSelector` defaults to the nodes' labels.
 topologySpreadConstraints: []
 podAnnotations: {}
@@ -129,3 +137,5 @@ job:
   file: ""
   # Additional arguments; for client, the whole command.
   args: []
+  # For example, to keep the pod out of a service mesh, whose sidecar may keep a Job from finishing.
+  podAnnotations: {}

@@ -5,7 +5,17 @@ settings:
   drain_timeout_ms: 1000000
   drop_when_full: false
   request_threads: 0
-rollout: { image: "quartermaster:0.5.0", resources: { limits: { memory: 128Mi } } }
+tlsServerName: licenses.example
+rollout:
+  image: quartermaster:0.5.0
+  podAnnotations: { linkerd.io/inject: disabled }
+  resources: { limits: { memory: 128Mi } }
+job: { podAnnotations: { linkerd.io/inject: disabled } }
+requireSeparateMachines: true
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - { topologyKey: example.com/rack, labelSelector: { matchLabels: { app: database } } }
 service:
   type: LoadBalancer
   labels: { team: licenses }

@@ -34,14 +34,19 @@ app.kubernetes.io/instance: {{ (index . 0).Release.Name | quote }}
 {{ (.Values.settings).peer_listen | default "8090" | regexFind "[0-9]+$" }}
 {{- end }}
 
+{{/* The first of `rollout.image` and `image` whose tag is not a version before 0.5, or nothing. */}}
 {{- define "quartermaster.rolloutImage" -}}
-{{ (.Values.rollout).image | default .Values.image }}
+{{- $found := "" }}
+{{- range list (.Values.rollout).image .Values.image | compact }}
+{{- if not (or $found (regexMatch ":v?0\\.[1-4]([.@-][^/]*)?$" .)) }}{{ $found = . }}{{ end }}
+{{- end }}
+{{- $found }}
 {{- end }}
 
-{{/* `managed` (by the rollout pod), `held` (its image is too old to run it) or `native`. */}}
+{{/* `managed` (by the rollout pod), `held` (no image is new enough to run it) or `native`. */}}
 {{- define "quartermaster.rolloutMode" -}}
 {{- if not (dig "enabled" true (.Values.rollout | default dict)) }}native
-{{- else if include "quartermaster.isOldImage" (include "quartermaster.rolloutImage" .) }}held
+{{- else if not (include "quartermaster.rolloutImage" .) }}held
 {{- else }}managed
 {{- end }}
 {{- end }}
@@ -92,6 +97,7 @@ resources:
 {{/* One warning per line. */}}
 {{- define "quartermaster.warnings" -}}
 {{- $unknown := omit .Values "global" "replicas" "image" "imagePullPolicy" "imagePullSecrets" "nodesSecret" "tlsSecret"
+  "tlsServerName" "requireSeparateMachines"
   "settings" "storage" "rollout" "service" "networkPolicy" "resources" "podSecurityContext" "affinity"
   "topologySpreadConstraints" "podAnnotations" "serviceAccountName" "extraEnv" "nodeSelector" "tolerations"
   "priorityClassName" "podLabels" "dnsConfig" "extraVolumes" "extraVolumeMounts" "serviceMonitor" "prometheusRule" "job" }}
@@ -99,6 +105,6 @@ resources:
 WARNING: unknown value {{ quote . }} is ignored; `helm show values` lists the chart's values.
 {{- end }}
 {{- if eq (include "quartermaster.rolloutMode" .) "held" }}
-WARNING: running pods will not be updated, because the image is older than 0.4. Set image or rollout.image to 0.4 or later.
+WARNING: running pods will not be updated, because the image is older than 0.5. Set image or rollout.image to 0.5 or later.
 {{- end }}
 {{- end }}

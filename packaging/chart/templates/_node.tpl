@@ -16,17 +16,7 @@ spec:
   {{- /* Only an OpenID Connect provider whose keys are read from the API server needs the token. */}}
   automountServiceAccountToken: {{ contains "/run/secrets/kubernetes.io/serviceaccount/" $config }}
   terminationGracePeriodSeconds: 60
-  affinity:
-    {{- if .Values.affinity }}
-    {{- toYaml .Values.affinity | nindent 4 }}
-    {{- else }}
-    podAntiAffinity:
-      preferredDuringSchedulingIgnoredDuringExecution:
-        - weight: 100
-          podAffinityTerm:
-            topologyKey: kubernetes.io/hostname
-            labelSelector: {{ toJson $selector }}
-    {{- end }}
+  affinity: {{- include "quartermaster.affinity" . | nindent 4 }}
   topologySpreadConstraints:
     {{- $zones := dict "maxSkew" 1 "topologyKey" "topology.kubernetes.io/zone" "whenUnsatisfiable" "ScheduleAnyway" }}
     {{- range .Values.topologySpreadConstraints | default (list $zones) }}
@@ -51,6 +41,8 @@ spec:
       env:
         - name: POD_NAME
           valueFrom: { fieldRef: { fieldPath: metadata.name } }
+        - name: QUARTERMASTER_MACHINE
+          valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
         {{- include "quartermaster.settingsEnv" . | trim | nindent 8 }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
@@ -97,6 +89,22 @@ spec:
     {{- end }}
 {{- end }}
 
-{{- define "quartermaster.nodePodChecksum" -}}
-{{ include "quartermaster.nodePod" . | sha256sum | trunc 16 }}
+{{- define "quartermaster.affinity" -}}
+{{- $selector := dict "matchLabels" (include "quartermaster.selector" . | fromYaml) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if .Values.requireSeparateMachines }}
+{{- $rules := $affinity.podAntiAffinity | default dict }}
+{{- $terms := append ($rules.requiredDuringSchedulingIgnoredDuringExecution | default list) $term }}
+{{- $_ := set $affinity "podAntiAffinity" (set $rules "requiredDuringSchedulingIgnoredDuringExecution" $terms) }}
+{{- else if not $affinity }}
+{{- $terms := list (dict "weight" 100 "podAffinityTerm" $term) }}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms) }}
+{{- end }}
+{{- toYaml $affinity }}
+{{- end }}
+
+{{/* A change of this checksum starts a new rollout pod, which Helm and GitOps tools then wait for. */}}
+{{- define "quartermaster.checksum" -}}
+{{ printf "%v %s" .Values.replicas (include "quartermaster.nodePod" .) | sha256sum | trunc 16 }}
 {{- end }}

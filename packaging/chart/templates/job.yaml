@@ -20,6 +20,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: data-{{ $pod }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "quartermaster.selector" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
@@ -30,12 +31,16 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ printf "%s-%s" .Release.Name $run | trunc 63 }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- $selector | nindent 4 }}
 spec:
   backoffLimit: 0
   template:
     metadata:
       labels: {{- include "quartermaster.withLabels" (list $selector .Values.podLabels) | nindent 8 }}
+      {{- with .Values.job.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "quartermaster.commonPodSpec" . | nindent 6 }}
       {{- with .Values.serviceAccountName }}
@@ -90,6 +95,9 @@ spec:
             - { name: QUARTERMASTER_ADDR, value: "https://{{ $host }}:8089" }
             - { name: QUARTERMASTER_CA, value: /client/ca.pem }
             - { name: QUARTERMASTER_TOKEN_FILE, value: /client/token }
+            {{- with .Values.tlsServerName }}
+            - { name: QUARTERMASTER_TLS_SERVER_NAME, value: {{ quote . }} }
+            {{- end }}
           {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- include "quartermaster.containerSecurity" . | nindent 12 }}

@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "quartermaster.withLabels" (list (include "quartermaster.labels" .) .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   # The alert rules and dashboards expect the job name `quartermaster`.
@@ -34,6 +35,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "quartermaster.withLabels" (list (include "quartermaster.labels" .) .Values.prometheusRule.labels) | nindent 4 }}
 spec: {{- .Files.Get "alerts.rules.yml" | nindent 2 }}
 {{- end }}

@@ -4,6 +4,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "quartermaster.labels" . | nindent 4 }}
 spec:
   podSelector:

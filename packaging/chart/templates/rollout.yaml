@@ -1,6 +1,12 @@
 {{- if eq (include "quartermaster.rolloutMode" .) "managed" }}
 {{- $name := printf "%s-rollout" .Release.Name }}
 {{- $selector := include "quartermaster.selectorOf" (list . "rollout") }}
+{{- /* A ResourceQuota may require limits. As defaults in values.yaml, they could be lower than a user's requests. */}}
+{{- $defaults := dict "requests" (dict "cpu" "10m" "memory" "32Mi") }}
+{{- $resources := (.Values.rollout).resources | default $defaults }}
+{{- if deepEqual $resources $defaults }}
+{{- $resources = set $defaults "limits" (dict "cpu" "100m" "memory" "128Mi") }}
+{{- end }}
 {{- $pods := list }}
 {{- /* An empty list of names would allow access to all pods. */}}
 {{- range until (max 1 (int .Values.replicas) | int) }}
@@ -10,16 +16,17 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- $selector | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- $selector | nindent 4 }}
 rules:
   - { apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ quote .Release.Name }}], verbs: [get] }
-  - { apiGroups: [apps], resources: [statefulsets/status], resourceNames: [{{ quote .Release.Name }}], verbs: [patch] }
   - { apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}, verbs: [get, delete] }
   - { apiGroups: [""], resources: [pods/eviction], resourceNames: {{ toJson $pods }}, verbs: [create] }
 ---
@@ -27,6 +34,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- $selector | nindent 4 }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
 subjects:
@@ -36,6 +44,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- $selector | nindent 4 }}
 spec:
   replicas: 1
@@ -46,24 +55,26 @@ spec:
   template:
     metadata:
       labels: {{- include "quartermaster.withLabels" (list $selector .Values.podLabels) | nindent 8 }}
+      {{- with (.Values.rollout).podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "quartermaster.commonPodSpec" . | nindent 6 }}
       serviceAccountName: {{ $name }}
-      # The pod only becomes ready when the rollout has finished, so that `helm --wait` and GitOps tools wait for it.
-      initContainers:
-        - name: rollout
-          args: [cluster, rollout, {{ quote .Release.Name }}, --until={{ include "quartermaster.nodePodChecksum" . }}]
-          {{- include "quartermaster.rolloutContainer" . | nindent 10 }}
-      # Handles changes that bypass the chart, such as `kubectl rollout restart`.
       containers:
-        - name: watch
-          args: [cluster, rollout, {{ quote .Release.Name }}]
-          {{- include "quartermaster.rolloutContainer" . | nindent 10 }}
-{{- end }}
-
-{{- define "quartermaster.rolloutContainer" -}}
-image: {{ include "quartermaster.rolloutImage" . | quote }}
-imagePullPolicy: {{ .Values.imagePullPolicy }}
-resources: {{ (.Values.rollout).resources | default (dict "requests" (dict "cpu" "10m" "memory" "32Mi")) | toJson }}
-securityContext: {{- include "quartermaster.containerSecurity" . | nindent 2 }}
+        - name: rollout
+          image: {{ include "quartermaster.rolloutImage" . | quote }}
+          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          args:
+            - cluster
+            - rollout
+            - {{ quote .Release.Name }}
+            - --checksum={{ include "quartermaster.checksum" . }}
+            - --probe-port=8091
+          ports:
+            - { name: probe, containerPort: 8091 }
+          # The pod is only ready while all nodes are up to date and ready, so `helm --wait` and GitOps tools wait for that.
+          readinessProbe: { httpGet: { path: /readyz, port: probe }, periodSeconds: 1, timeoutSeconds: 3, failureThreshold: 1 }
+          resources: {{ toJson $resources }}
+          securityContext: {{- include "quartermaster.containerSecurity" . | nindent 12 }}
 {{- end }}

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "quartermaster.withLabels" (list (include "quartermaster.labels" .) .Values.service.labels) | nindent 4 }}
   annotations: {{- toYaml .Values.service.annotations | nindent 4 }}
 spec:
@@ -27,6 +28,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-peers
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "quartermaster.labels" . | nindent 4 }}
     app.kubernetes.io/component: peers

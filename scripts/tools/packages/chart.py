@@ -29,6 +29,7 @@ INVALID = {
     "settings.oidc[0].name=ci": "issuer",
     "storage.size=10GB": "size",
     "storage.class=fast": "class",
+    "tlsServerName=https://licenses.example": "tlsServerName",
     "replicas=-1": "replicas",
     "job.run=rescue": "set replicas to 0",
     "job.run=client": "job.args",
@@ -53,7 +54,7 @@ def check_files(binary: Path) -> None:
     expect(is_current, "the chart's alert rules are current; run `scripts/tool packages.chart write`")
     known = set(json.loads((CHART / "values.schema.json").read_bytes())["properties"]["settings"]["properties"])
     variables = {name.lower() for name in re.findall(r"env: QUARTERMASTER_(\w+)", run(binary, "serve", "--help").stdout)}
-    missing = variables - known - {"data_dir", "prepared"}
+    missing = variables - known - {"data_dir", "prepared", "machine"}
     expect(len(variables) > 20 and not missing, f"values.schema.json has every node setting: {missing}")
 
 
@@ -100,18 +101,28 @@ def check_templates(chart: Path) -> None:
     expect("NetworkPolicy" not in default, "the NetworkPolicy is opt-in")
     expect("relabelings" not in render(chart, "--set", "serviceMonitor.enabled=true").lower(), "relabeling is opt-in")
     expect("helm.sh/hook" not in default, "nothing depends on hooks")
-    for flags, partition, has_rollout in (
-        ("replicas=3", 1000, True),
-        ("image=registry.example:5000/quartermaster:0.3.0", 1000, False),
-        ("image=quartermaster:0.3.0,rollout.image=quartermaster:0.4.0", 1000, True),
-        ("image=quartermaster:0.30.0", 1000, True),
-        ("rollout.enabled=false", 0, False),
+    for flags, strategy, has_rollout in (
+        ("replicas=3", "OnDelete", True),
+        ("image=registry.example:5000/quartermaster:0.4.0", "OnDelete", False),
+        ("image=quartermaster:0.3.0,rollout.image=quartermaster:0.5.0", "OnDelete", True),
+        ("image=quartermaster:0.5.0,rollout.image=quartermaster:0.4.0", "OnDelete", True),
+        ("image=quartermaster:0.30.0", "OnDelete", True),
+        ("rollout.enabled=false", "RollingUpdate", False),
     ):
         manifests = render(chart, "--set", flags)
-        is_right = f"partition: {partition}\n" in manifests and ("kind: Deployment" in manifests) == has_rollout
+        is_right = f"type: {strategy}\n" in manifests and ("kind: Deployment" in manifests) == has_rollout
         expect(is_right, f"{flags} selects the right kind of rollout")
     for job in JOBS:
         expect("kind: Job" in render(chart, "--set", f"replicas=0,job.run={job},job.args={{--help}}"), f"{job} is a Job")
+
+
+def check_conventions(chart: Path) -> None:
+    manifests = render(chart, "-f", EXAMPLES / "everything.yaml", "-n", "team", "--set", "replicas=0,job.run=restore")
+    expect(manifests.count('\n  namespace: "team"\n') == manifests.count("\nkind: "), "every object has a namespace")
+    expect(manifests.count("linkerd.io/inject: disabled") == 2, "the rollout pod and the Job have their annotations")
+    keys = re.findall(r"topologyKey: (\S+)", manifests)
+    is_added = keys == ["example.com/rack", "kubernetes.io/hostname"] and "preferredDuring" not in manifests
+    expect(is_added, f"separate machines are required in addition to the user's rules: {keys}")
 
 
 def check_released_values(chart: Path, release: str) -> None:
@@ -142,6 +153,7 @@ def main() -> None:
         check_settings(chart)
         check_providers(chart, options.binary.resolve())
         check_templates(chart)
+        check_conventions(chart)
         for release in RELEASES:
             check_released_values(chart, release)
 

@@ -1,9 +1,12 @@
 """Runs the procedures of docs/kubernetes.md on a real API server, controllers and scheduler, under load.
 
-Needs root and conda-forge, but no container engine. Each scenario starts a new Kubernetes cluster.
+Needs root and conda-forge, but no container engine. Each scenario starts a new Kubernetes cluster, and acts as the
+administrator of one namespace, which has a quota and enforces the restricted Pod Security Standard.
 """
 
 import argparse
+import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -22,7 +25,7 @@ from testkit.tool import run_main, temp_dir
 from packages.chart import CHART, EXAMPLES, RELEASES
 from packages.chart_operator import Operator, Slave, hosts, urls
 from packages.kubelet import ZONES, Kubelet
-from packages.kubernetes import get, start_control_plane
+from packages.kubernetes import as_cluster_admin, enter_namespace, get, start_control_plane
 from packages.load import CREATE_POOL, Api
 from packages.namespaces import rerun_isolated
 from packages.stack import STEP_SECONDS
@@ -30,12 +33,35 @@ from packages.stack import STEP_SECONDS
 IMAGE = "quartermaster:0.5.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
+LIMITS = "--set resources.limits.cpu=1,resources.limits.memory=1Gi"
+"""The namespace's quota requires these."""
+INSTALL = f"helm install quartermaster chart --set image={IMAGE} {LIMITS}"
+UPGRADE = "helm upgrade quartermaster chart --reuse-values"
+RESTART = "kubectl rollout restart statefulset/quartermaster deployment/quartermaster-rollout"
+WAIT = "kubectl rollout status deployment/quartermaster-rollout --timeout 5m"
+HELM_VERSIONS = ("3", "4")
 STALL_SECONDS = 20
 """Seconds for which a rollout must not proceed. It would take its next step within eight."""
 
 
 def image_of(release: str) -> str:
     return f"quartermaster:{release}.0"
+
+
+def as_installer_of(release: str) -> contextlib.AbstractContextManager[None]:
+    """A namespace's administrator cannot create the Role of the 0.4 chart."""
+    return as_cluster_admin() if release == "0.4" else contextlib.nullcontext()
+
+
+def limits_of(release: str) -> str:
+    if release == "0.4":
+        return f"{LIMITS},rollout.resources.limits.cpu=1,rollout.resources.limits.memory=128Mi"
+    return LIMITS
+
+
+def prepare_server_side_apply(operator: Operator, release: str, name: str) -> None:
+    if release == "0.3":
+        operator.shell(f"""kubectl patch statefulset {name} -p '{{"spec": {{"updateStrategy": {{"rollingUpdate": null}}}}}}'""")
 
 
 def install(operator: Operator, command: str) -> Slave:
@@ -60,13 +86,15 @@ def install(operator: Operator, command: str) -> Slave:
 
 def login(operator: Operator, folder: str = "operator") -> None:
     addresses = ",".join(urls(3).values())
-    operator.shell(
-        f"quartermaster login --addr {addresses} --ca {folder}/ca.pem --user admin --password-file operator/admin.password"
-    )
+    trust = f"--ca {operator.ca_file(folder)}"
+    if operator.server_name:
+        trust += f" --tls-server-name {operator.server_name}"
+    operator.shell(f"quartermaster login --addr {addresses} {trust} --user admin --password-file operator/admin.password")
 
 
 def connect(operator: Operator, folder: str = "operator") -> Api:
-    cluster = Api(urls(3), operator.shell(f"cat {folder}/ca.pem"), "")
+    cluster = Api(urls(3), operator.shell(f"cat {operator.ca_file(folder)}"), "")
+    cluster.tls.check_hostname = not operator.server_name
     # On a busy machine, a restarted node could take longer to check a password than a request waits.
     cluster.headers["Authorization"] = f"Bearer {operator.shell('quartermaster token create --label load').strip()}"
     return cluster
@@ -102,8 +130,8 @@ def others_stay(operator: Operator, before: dict[str, str], number: int) -> None
     expect(replaced <= {f"quartermaster-{number}"}, f"only pod {number} is replaced: {replaced}")
 
 
-def accepted(operator: Operator, release: str) -> None:
-    """The API server accepts the upgrade from a released chart, in every way of applying it. No pods run."""
+def define_monitoring(operator: Operator) -> None:
+    """Defines the resources of the Prometheus Operator, and lets the administrators of namespaces use them."""
     definitions = []
     for kind in ("ServiceMonitor", "PrometheusRule"):
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -115,22 +143,51 @@ def accepted(operator: Operator, release: str) -> None:
     operator.shell(
         *(f"echo '{json.dumps(definition)}' | kubectl create -f -" for definition in definitions),
         "kubectl wait --for=condition=Established crd --all",
-        "kubectl create namespace idle",
-        "kubectl config set-context --current --namespace idle",
+        "kubectl create clusterrole monitoring --verb '*' --resource servicemonitors,prometheusrules",
+        "kubectl label clusterrole monitoring rbac.authorization.k8s.io/aggregate-to-admin=true",
     )
+
+
+def accepted(operator: Operator, release: str) -> None:
+    """The API server accepts the upgrade from a released chart, in every way of applying it. No pods run."""
+    with as_cluster_admin():
+        define_monitoring(operator)
+    enter_namespace("idle")
+
+    # Only a pod is checked against the Pod Security Standard and the quota, and not the template in a Deployment.
+    operator.shell(
+        f"kubectl create -f {ROOT}/examples/budgets/kubernetes-restricted.yaml",
+        "kubectl wait --for=jsonpath={.status.replicas}=1 deployment/application",
+    )
+    say("the pod with the budgets sidecar was admitted")
+
     ways = [
-        ("helm install {0} old-chart {1}", "helm upgrade {0} chart {1}"),
-        ("helm install {0} old-chart {1}", "helm upgrade {0} chart --reuse-values && helm rollback {0} 1"),
-        ("helm template {0} old-chart {1} | kubectl apply -f -", "helm template {0} chart {1} | kubectl apply -f -"),
-        (
-            "helm template {0} old-chart {1} | kubectl apply --server-side -f -",
-            "helm template {0} chart {1} | kubectl apply --server-side -f -",
-        ),
+        "helm upgrade --install {name} {chart} {flags}",
+        "helm upgrade --install {name} {chart} {flags} --reuse-values",
+        "helm template {name} {chart} {flags} | kubectl apply -f -",
+        "helm template {name} {chart} {flags} | kubectl apply --server-side -f -",
     ]
-    values = ["", "-f old-chart/values.yaml", f"-f {EXAMPLES}/released-{release}.yaml"]
-    cases = [(way, flags) for way in ways for flags in values]
+    cases = list(itertools.product(ways, ["", "-f old-chart/values.yaml", f"-f {EXAMPLES}/released-{release}.yaml"]))
     for number, (way, flags) in enumerate(cases):
-        operator.shell(*(command.format(f"release-{number}", flags) for command in way))
+        name = f"release-{number}"
+        with as_installer_of(release):
+            operator.shell(way.format(name=name, chart="old-chart", flags=flags))
+        if "--server-side" in way:
+            prepare_server_side_apply(operator, release, name)
+        operator.shell(way.format(name=name, chart="chart", flags=flags))
+        expect(get(f"statefulset/{name}")["spec"]["updateStrategy"] == {"type": "OnDelete"}, f"`{way}` sets the strategy")
+
+    for command, strategy in (
+        ("helm rollback release-0 1", "RollingUpdate"),
+        ("helm rollback release-0 2", "OnDelete"),
+        ("helm upgrade release-0 chart --set rollout.enabled=false", "RollingUpdate"),
+        ("helm upgrade release-0 chart --set rollout.enabled=true", "OnDelete"),
+    ):
+        with as_installer_of(release):
+            operator.shell(command)
+        expect(get("statefulset/release-0")["spec"]["updateStrategy"]["type"] == strategy, f"`{command}` sets {strategy}")
+    operator.shell("helm uninstall release-1")
+
     operator.shell(f"helm install everything chart -f {ROOT}/tests/chart/everything.yaml")
     expect(get("prometheusrule/everything")["spec"]["groups"], "the rules are installed")
     expect(len(get("service/everything-peers")["spec"]["ipFamilies"]) == 2, "the Service has both families")
@@ -138,21 +195,24 @@ def accepted(operator: Operator, release: str) -> None:
 
 
 def upgrade(operator: Operator, release: str) -> None:
-    """An upgrade from a release while a pod is down, then broken settings, a bad image, and back."""
+    """An upgrade from a release while a pod is down."""
     operator.use_binary(operator.kubelet.images[image_of(release)] / "usr/bin/quartermaster")
-    slave = install(operator, f"helm install quartermaster old-chart --set image={image_of(release)}")
+    with as_installer_of(release):
+        slave = install(operator, f"helm install quartermaster old-chart --set image={image_of(release)} {limits_of(release)}")
     operator.use_binary(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
     claims = operator.shell("kubectl get pvc -o jsonpath={..uid}")
     with operator.keeps_majority(slave, f"upgrade from {release} with pod 0 down"):
         before = operator.node_uids()
-        operator.upgrade("--wait")
-        expect(operator.node_uids() == before, "the old image keeps running")
+        # Half of the runs upgrade the chart before the image, and the others upgrade both at once.
+        if operator.shell("helm version --short").startswith("v3."):
+            operator.upgrade("--wait")
+            expect(operator.node_uids() == before, "the old image keeps running")
         take_down(operator, 0)
-        operator.shell(f"helm upgrade quartermaster chart --set image={IMAGE}")
+        operator.upgrade(f"--set image={IMAGE}")
         operator.wait_for_log("quartermaster-rollout", "quartermaster-0 has the new revision and is not ready")
         others_stay(operator, before, 0)
         operator.kubelet.down.clear()
-        operator.shell("kubectl rollout status deployment/quartermaster-rollout --timeout 5m")
+        operator.rolls_out(WAIT)
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
     operator.shell("quartermaster cluster upgrade --finalize --yes")
     holds(operator, slave, f"upgraded from {release}")
@@ -160,24 +220,44 @@ def upgrade(operator: Operator, release: str) -> None:
     # Since 0.4, the chart fits a new cluster's retention to its claim.
     expect(retention(slave) == (64 if release == "0.3" else 8) << 30, "the retention is unchanged")
 
-    with operator.keeps_majority(slave, "broken settings"):
+
+def rollouts(operator: Operator) -> None:
+    """Broken settings and back, a rollback halfway, a bad image, a stop and start, and the repair of a stuck cluster."""
+    slave = install(operator, f"{INSTALL} --wait")
+    with operator.keeps_majority(slave, "broken settings and back"):
         before = operator.node_uids()
         operator.upgrade("--set settings.election_max_ms=1")
         operator.wait_for_log("quartermaster-2", "invalid timers")
         others_stay(operator, before, 2)
-    operator.shell("kubectl delete pod quartermaster-0")
-    deleted_at = time.monotonic()
-    wait_until("pod 0 has returned with the old settings", lambda: slave.acknowledged_at > deleted_at + 5, STEP_SECONDS)
-    with operator.keeps_majority(slave, "rollback"):
-        operator.shell("helm rollback quartermaster --wait")
+        expect("readyReplicas" not in get("deployment/quartermaster-rollout")["status"], "the release does not look healthy")
+        operator.rolls_out("helm rollback quartermaster --wait")
         holds(operator, slave, "rolled back")
+
+    with operator.keeps_majority(slave, "a rollback halfway"):
+        operator.upgrade("--set settings.connections=2000")
+        operator.wait_for_log("quartermaster-rollout", "evicted quartermaster-1")
+        operator.rolls_out("helm rollback quartermaster --wait")
+        holds(operator, slave, "rolled back halfway")
 
     with operator.keeps_majority(slave, "a bad image, and its correction"):
         before = operator.node_uids()
-        operator.upgrade("--set image=quartermaster:missing")
+        operator.upgrade(f"--set image=quartermaster:missing,rollout.image={IMAGE}")
         others_stay(operator, before, 2)
-        operator.upgrade(f"--set image={IMAGE},settings.connections=2000 --wait")
+        operator.rolls_out(f"{UPGRADE} --set image={IMAGE} --wait")
         holds(operator, slave, "corrected")
+
+    # With this setting, the pods run but never become ready.
+    stop_and_break = f"{UPGRADE} --set replicas=0,settings.peer_listen=127.0.0.1:8090 --wait"
+    repair = f"{UPGRADE} --set 'replicas=3,settings.peer_listen=[::]:8090' --wait"
+    operator.rolls_out(stop_and_break)
+    operator.rolls_out(repair)
+    holds(operator, slave, "stopped, and started with corrected settings")
+
+    operator.rolls_out(stop_and_break)
+    operator.upgrade("--set replicas=3")
+    wait_until("all nodes have started", lambda: all(operator.pod(name).is_started for name in urls(3)), STEP_SECONDS)
+    operator.rolls_out(repair)
+    holds(operator, slave, "repaired while no pod was ready")
     operator.shell("quartermaster journal verify")
 
 
@@ -185,9 +265,15 @@ def plain(operator: Operator, release: str) -> None:
     """Rollouts of manifests that are applied without Helm, starting from those of a release."""
 
     def apply(flags: str = "", chart: str = "chart") -> str:
-        return f"helm template quartermaster {chart} --no-hooks --set image={IMAGE} {flags} | kubectl apply --server-side -f -"
+        flags += f" --no-hooks --set image={IMAGE} {limits_of(release)}"
+        return f"helm template quartermaster {chart} {flags} | kubectl apply --server-side -f -"
 
-    slave = install(operator, apply(chart="old-chart"))
+    with as_installer_of(release):
+        slave = install(operator, apply(chart="old-chart"))
+    if release == "0.4":
+        with operator.keeps_majority(slave, "a restart with the 0.4 chart and this build"):
+            operator.rolls_out(RESTART, WAIT)
+    prepare_server_side_apply(operator, release, "quartermaster")
     with operator.keeps_majority(slave, f"from {release}: broken settings with pod 1 down, and their correction"):
         before = operator.node_uids()
         take_down(operator, 1)
@@ -199,7 +285,7 @@ def plain(operator: Operator, release: str) -> None:
         holds(operator, slave, "corrected")
     with operator.keeps_majority(slave, "kubectl rollout restart"):
         before = operator.node_uids()
-        operator.shell("kubectl rollout restart statefulset/quartermaster")
+        operator.rolls_out(RESTART, WAIT)
         holds(operator, slave, "restarted")
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "every pod is replaced")
 
@@ -214,19 +300,53 @@ def renew(operator: Operator, folder: str = "operator") -> None:
     wait_until("all nodes serve new certificates", lambda: set(served()).isdisjoint(old), STEP_SECONDS, ignore=(OSError,))
 
 
+def replace(operator: Operator, slave: Slave, number: int) -> None:
+    operator.wait_for_log(f"quartermaster-{number}", "--replace")
+    operator.shell(f"quartermaster cluster prepare --replace {hosts(number)}")
+    operator.update_secret()
+    holds(operator, slave, f"node {number} replaced")
+
+
+def machines(operator: Operator) -> None:
+    """With tlsSecret: nodes that share a machine, a drain, a dead machine, and new peer certificates."""
+    with as_cluster_admin():
+        operator.shell("kubectl cordon --selector kubernetes.io/hostname!=m0")
+    slave = install(operator, f"{INSTALL} {operator.create_tls_secret()} --wait")
+    status = operator.shell("quartermaster status")
+    expect("3 of 3 voters run on machine m0" in status, f"status warns: {status}")
+
+    with operator.keeps_majority(slave, "separate machines, and a drain"):
+        with as_cluster_admin():
+            operator.shell(f"kubectl uncordon {' '.join(ZONES)}")
+        operator.rolls_out(f"{UPGRADE} --set requireSeparateMachines=true --wait")
+        with as_cluster_admin():
+            operator.shell(f"kubectl drain {operator.pod('quartermaster-1').spec['nodeName']} --timeout 2m")
+        holds(operator, slave, "drained")
+    expect("run on machine" not in operator.shell("quartermaster status"), "status no longer warns")
+
+    with operator.keeps_majority(slave, "a dead machine"):
+        machine = operator.pod("quartermaster-2").spec["nodeName"]
+        operator.kubelet.dead_machines.add(machine)
+        # The node lifecycle controller, which does not run here, would keep new pods off the machine.
+        with as_cluster_admin():
+            operator.shell(f"kubectl cordon {machine}")
+        operator.shell("kubectl delete pvc data-quartermaster-2 --wait=false", "kubectl delete pod quartermaster-2 --force")
+        replace(operator, slave, 2)
+
+    operator.shell(f"quartermaster cluster prepare {hosts(0, 1, 2)}")
+    operator.update_secret()
+    operator.wait_for_log("quartermaster-0", "reloaded the peer certificate")
+
+
 def members(operator: Operator) -> None:
     """Replacing, adding and removing nodes, changing addresses, and growing the claims."""
-    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE} --wait")
+    slave = install(operator, f"{INSTALL} --wait")
     expect(retention(slave) == 8 << 30, "the retention fits a claim of 10Gi")
     zones = {ZONES[operator.pod(name).spec["nodeName"]] for name in urls(3)}
     expect(len(zones) == 3, f"each pod is in its own zone: {zones}")
-    for number in (0, 2):
-        with operator.keeps_majority(slave, f"claim {number} lost"):
-            operator.shell(f"kubectl delete pvc/data-quartermaster-{number} pod/quartermaster-{number}")
-            operator.wait_for_log(f"quartermaster-{number}", "--replace")
-            operator.shell(f"quartermaster cluster prepare --replace {hosts(number)}")
-            operator.update_secret()
-            holds(operator, slave, f"node {number} replaced")
+    with operator.keeps_majority(slave, "claim 0 lost"):
+        operator.shell("kubectl delete pvc/data-quartermaster-0 pod/quartermaster-0")
+        replace(operator, slave, 0)
     operator.shell(f"quartermaster cluster prepare --host {SERVICE} {hosts(3, 4)}")
     operator.update_secret()
     operator.upgrade("--set replicas=5")
@@ -265,7 +385,7 @@ def members(operator: Operator) -> None:
 
 def access(operator: Operator) -> None:
     """Certificates, a new CA and a lost administrator."""
-    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE}")
+    slave = install(operator, INSTALL)
     with operator.keeps_majority(slave, "new certificates and a new password"):
         renew(operator)
         operator.shell("openssl rand -hex 16 > operator/admin.password", OPERATOR_SECRET)
@@ -293,6 +413,8 @@ def access(operator: Operator) -> None:
         renew(operator, "operator-2")
         slave.cluster = connect(operator, "operator-2")
         operator.shell("kubectl rollout restart statefulset/quartermaster")
+        operator.shell("kubectl wait --for=condition=Available=false deployment/quartermaster-rollout")
+        operator.rolls_out(WAIT)
         holds(operator, slave, "only the new CA is trusted")
     operator.shell("quartermaster status", "quartermaster cluster time")
 
@@ -319,15 +441,15 @@ def stop(operator: Operator, lost: str) -> None:
 
 
 def disasters(operator: Operator) -> None:
-    """Backups, restores after all claims were lost, and a rescue after two were lost."""
+    """With tlsSecret: backups, restores after all claims were lost, and a rescue after two were lost."""
     claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
     share = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim}
     operator.shell(f"echo '{json.dumps(share)}' | kubectl create -f -")
-    slave = install(operator, f"helm install quartermaster chart --set image={IMAGE} -f {ROOT}/tests/chart/backups.yaml")
+    slave = install(operator, f"{INSTALL} {operator.create_tls_secret()} -f {ROOT}/tests/chart/backups.yaml")
     operator.shell(
         "quartermaster settings set --backup-every 1m",
         "quartermaster token create --restricted --label jobs --out token",
-        "kubectl create secret generic quartermaster-client --from-file operator/ca.pem --from-file token",
+        "kubectl create secret generic quartermaster-client --from-file ca.pem --from-file token",
     )
     operator.run_job("client", "--set 'job.args={journal,verify}'")
     saved = slave.reports
@@ -367,11 +489,11 @@ def disasters(operator: Operator) -> None:
 
 UPGRADES = {scenario.__name__: scenario for scenario in (accepted, upgrade, plain)}
 """These run once for each released chart."""
-PROCEDURES = {scenario.__name__: scenario for scenario in (members, access, disasters)}
+PROCEDURES = {scenario.__name__: scenario for scenario in (rollouts, members, machines, access, disasters)}
 SCENARIOS = {**UPGRADES, **PROCEDURES}
 
 
-def play(scenario: str, folder: Path, release: str, released: Path | None) -> None:
+def play(scenario: str, folder: Path, release: str, released: Path | None, helm: str) -> None:
     # The pods do not run as root.
     os.umask(0o022)
     binary = current_binary()
@@ -381,12 +503,11 @@ def play(scenario: str, folder: Path, release: str, released: Path | None) -> No
     operator = Operator(folder / "home", kubelet, binary)
     # A copy, as users keep one in their own repository.
     shutil.copytree(CHART, operator.home / "chart", symlinks=True)
-    operator.shell(
-        "tar -xf ../old.tar -C .. && cp -rL ../packaging/chart old-chart",
-        "kubectl create namespace licenses",
-        "kubectl label namespace licenses pod-security.kubernetes.io/enforce=restricted",
-        "kubectl config set-context --current --namespace licenses",
-    )
+    operator.shell("tar -xf ../old.tar -C .. && cp -rL ../packaging/chart old-chart")
+    if helm == "3":
+        (operator.home / "bin/helm").symlink_to(os.environ["QM_HELM_3"])
+    expect(operator.shell("helm version --short").startswith(f"v{helm}."), f"Helm has version {helm}")
+    enter_namespace("licenses")
     kubelet.start()
     try:
         if scenario in UPGRADES:
@@ -398,12 +519,14 @@ def play(scenario: str, folder: Path, release: str, released: Path | None) -> No
         raise
 
 
-def play_isolated(scenario: str, release: str, binaries: list[Path]) -> None:
+def play_isolated(scenario: str, release: str, helm: str, binaries: list[Path]) -> None:
     """Runs a scenario in new namespaces, so that everything that it starts ends with it."""
     with temp_dir() as folder:
         system("git", "archive", "--output", folder / "old.tar", RELEASES[release], "packaging/chart", "prometheus")
         arguments = ["--inside", folder, "--only", scenario, "--chart", release, *(f"--old={binary}" for binary in binaries)]
-        code = rerun_isolated(*arguments, env={"QUARTERMASTER_BIN": current_binary()})
+        code = rerun_isolated(
+            *arguments, "--helm", helm, env={"QUARTERMASTER_BIN": current_binary(), "QM_HELM_3": os.environ["QM_HELM_3"]}
+        )
     expect(code == 0, f"the scenario {scenario} passes")
 
 
@@ -417,24 +540,27 @@ def main() -> None:
     )
     parser.add_argument("--only", action="append", choices=SCENARIOS, help="run only this scenario; may be repeated")
     parser.add_argument("--chart", action="append", choices=RELEASES, help="upgrade only from this chart; may be repeated")
+    parser.add_argument("--helm", action="append", choices=HELM_VERSIONS, help="use only this version of Helm")
     parser.add_argument(
         "--old", type=Path, nargs="+", action="extend", default=[], metavar="BINARY", help="released builds [default: this build]"
     )
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     releases = options.chart or list(RELEASES)
+    helms = options.helm or list(HELM_VERSIONS)
     binaries = {version(binary).rpartition(".")[0]: binary for binary in map(Path.resolve, options.old)}
     if options.inside:
-        play(options.only[0], options.inside, releases[0], binaries.get(releases[0]))
+        play(options.only[0], options.inside, releases[0], binaries.get(releases[0]), helms[0])
         return
 
     for release in releases:
         if release not in binaries:
             say(f"--old names no build of {release}, so its chart runs this build")
     for scenario in options.only or SCENARIOS:
-        say(f"{scenario}: {SCENARIOS[scenario].__doc__}")
-        for release in releases if scenario in UPGRADES else releases[-1:]:
-            play_isolated(scenario, release, options.old)
+        charts = releases if scenario in UPGRADES else releases[-1:]
+        for release, helm in itertools.product(charts, helms if scenario in ("accepted", "upgrade") else helms[-1:]):
+            say(f"{scenario} (Helm {helm}): {SCENARIOS[scenario].__doc__}")
+            play_isolated(scenario, release, helm, options.old)
 
 
 if __name__ == "__main__":

@@ -85,6 +85,8 @@ class Operator:
 
     def __init__(self, home: Path, kubelet: Kubelet, binary: Path) -> None:
         self.home, self.kubelet = home, kubelet
+        self.server_name = ""
+        """The only name in the API's certificate, if that is from another CA."""
         (home / "bin").mkdir(parents=True)
         self.use_binary(binary)
 
@@ -107,6 +109,24 @@ class Operator:
         ]
         return [system(*shell, f"PATH=$PWD/bin:$PATH; {command}") for command in commands][-1]
 
+    def create_tls_secret(self) -> str:
+        """Creates a certificate that lists no pod or Service, like one from a public CA. Returns the flags for Helm."""
+        self.server_name = "licenses.example"
+        new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        self.shell(
+            f"{new} -subj /CN=issuer -addext keyUsage=keyCertSign -out issuer-ca.pem -keyout issuer-ca.key",
+            f"{new} -subj /CN=api -CA issuer-ca.pem -CAkey issuer-ca.key -out tls.crt -keyout tls.key"
+            f" -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{self.server_name}",
+            "kubectl create secret tls api-tls --cert tls.crt --key tls.key",
+        )
+        return f"--set tlsSecret=api-tls,tlsServerName={self.server_name}"
+
+    def ca_file(self, folder: str) -> str:
+        if not self.server_name:
+            return f"{folder}/ca.pem"
+        self.shell(f"cat {folder}/ca.pem issuer-ca.pem > ca.pem")
+        return "ca.pem"
+
     def update_secret(self) -> None:
         self.shell(
             "kubectl create secret generic quartermaster-nodes --from-file nodes --dry-run=client -o yaml | kubectl replace -f -"
@@ -124,6 +144,19 @@ class Operator:
             return text in log or Pending(log[-500:])
 
         wait_until(f"{prefix} logs {text!r}", condition, STEP_SECONDS)
+
+    def rolls_out(self, *commands: str) -> None:
+        """Checks that the commands only return once every pod is ready and has the latest template."""
+        self.shell(*commands)
+        pods = get("pods", "--selector", "app.kubernetes.io/name=quartermaster")["items"]
+        found = get("statefulset/quartermaster")
+        revisions = [
+            pod["metadata"]["labels"]["controller-revision-hash"]
+            for pod in pods
+            if "deletionTimestamp" not in pod["metadata"] and self.pod(pod["metadata"]["name"]).is_ready
+        ]
+        expected = [found["status"]["updateRevision"]] * found["spec"]["replicas"]
+        expect(revisions == expected, f"`{commands[-1]}` waits for {expected}; the ready pods have {revisions}")
 
     def wait_for_pods(self) -> None:
         def condition() -> bool | Pending:

@@ -1,7 +1,7 @@
 """A stand-in for the kubelets, the volume provisioner and the name server of one namespace.
 
 Each container is a process in its pod's network namespace, with the pod's user and mounts on a read-only root that holds
-only the program. A real kubelet would need a container runtime, and would change settings of the whole machine's kernel.
+only the program. A real kubelet would also need a container runtime and a network plugin.
 """
 
 import base64
@@ -47,6 +47,7 @@ class Pod:
         self.next_start = self.kill_at = 0.0
         self.is_started = self.is_ready = self.is_held_down = False
         self.reported: Any = None
+        self.readiness: dict[str, str] = {}
         self.token = ""
         self.address = f"fd00::{number}" if kubelet.is_ipv6_only else f"10.200.{number // 200}.{number % 200 + 2}"
         system("ip", "netns", "add", self.network)
@@ -69,6 +70,8 @@ class Pod:
 
     def field(self, reference: Any) -> str:
         path = reference["fieldRef"]["fieldPath"].removeprefix("metadata.")
+        if path == "spec.nodeName":
+            return str(self.spec["nodeName"])
         annotation = re.fullmatch(r"annotations\['(.*)'\]", path)
         return str(self.about["annotations"][annotation[1]] if annotation else self.about[path])
 
@@ -173,17 +176,21 @@ class Pod:
 
     def report(self, phase: str) -> None:
         state: Any = {"running": {}} if self.process and len(self.containers) == 1 else {"waiting": {}}
+        if self.exit_code and not self.process:
+            state = {"waiting": {"reason": "CrashLoopBackOff"}}
         if phase in ("Succeeded", "Failed"):
             state = {"terminated": {"exitCode": self.exit_code}}
         if self.reported == (phase, state, self.is_started, self.is_ready):
             return
         self.reported = (phase, state, self.is_started, self.is_ready)
         container = {key: self.containers[-1][key] for key in ("name", "image")}
-        ready = {"type": "Ready", "status": str(self.is_ready), "lastTransitionTime": time.strftime("%FT%TZ", time.gmtime())}
+        if self.readiness.get("status") != str(self.is_ready):
+            now = time.strftime("%FT%TZ", time.gmtime())
+            self.readiness = {"type": "Ready", "status": str(self.is_ready), "lastTransitionTime": now}
         status = {
             "phase": phase,
             "podIP": self.address,
-            "conditions": [ready],
+            "conditions": [self.readiness],
             "containerStatuses": [{**container, "state": state, "started": self.is_started, "ready": self.is_ready}],
         }
         patch = {"metadata": {"uid": self.about["uid"]}, "status": status}
@@ -221,6 +228,8 @@ class Kubelet(threading.Thread):
         self.is_ipv6_only = False
         self.down: set[str] = set()
         """The names of the pods whose containers cannot start."""
+        self.dead_machines: set[str] = set()
+        """The machines that neither run their pods nor confirm their deletion."""
         self.fewest_running = 0
         """The lowest number of nodes that have been running, and not terminating, since this was last set."""
         for name, text in (("hosts", ""), ("nsswitch.conf", "hosts: files\n")):
@@ -277,13 +286,14 @@ class Kubelet(threading.Thread):
         self.write_hosts()
         running = 0
         for uid, pod in list(self.pods.items()):
-            pod.is_held_down = pod.name in self.down
+            is_dead = pod.spec["nodeName"] in self.dead_machines
+            pod.is_held_down = pod.name in self.down or is_dead
             if pod.is_held_down and pod.process:
                 pod.process.kill()
             if uid in found and "deletionTimestamp" not in found[uid]["metadata"]:
                 pod.sync(objects)
                 running += pod.is_node and pod.is_started
-            elif pod.stop():
+            elif not (is_dead and uid in found) and pod.stop():
                 del self.pods[uid]
         self.fewest_running = min(self.fewest_running, running)
 

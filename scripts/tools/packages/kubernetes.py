@@ -1,9 +1,12 @@
 """Kubernetes' own API server, controllers and scheduler, on a network that nothing else can reach."""
 
+import contextlib
 import json
 import os
 import secrets
+import shutil
 import ssl
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -49,15 +52,19 @@ def start_control_plane(folder: Path) -> ApiServer:
         system("ip", *change.split())
     key, token, config, ca = folder / "accounts.key", secrets.token_hex(16), folder / "kubeconfig", folder / "api/apiserver.crt"
     system("openssl", "genrsa", "-out", key, "2048")
-    (folder / "tokens.csv").write_text(f"{token},operator,1,system:masters\n", encoding="utf-8")
+    tenant_token = secrets.token_hex(16)
+    (folder / "tokens.csv").write_text(f"{token},operator,1,system:masters\n{tenant_token},tenant,2\n", encoding="utf-8")
     os.environ.update(KUBECONFIG=str(config))
     for words in (
         f"set-cluster own --server https://{HOST}:{PORT} --certificate-authority {ca}",
         f"set-credentials operator --token {token}",
+        f"set-credentials tenant --token {tenant_token}",
         "set-context own --cluster own --user operator",
         "use-context own",
     ):
         system("kubectl", "config", *words.split())
+    # The controllers keep all permissions when `enter_namespace` switches the user.
+    controllers = shutil.copy(config, folder / "controllers.kubeconfig")
 
     def start(command: str) -> None:
         Daemon(*command.split(), log=folder / f"{command.split()[0]}.log")
@@ -72,10 +79,34 @@ def start_control_plane(folder: Path) -> ApiServer:
     )
     is_ready = partial(system, "kubectl", "get", "--raw", "/readyz")
     wait_until("the API server is ready", is_ready, STEP_SECONDS, interval=1, ignore=(Problem,))
-    client = f"--kubeconfig {config} --leader-elect=false --secure-port 0"
+    client = f"--kubeconfig {controllers} --leader-elect=false --secure-port 0"
     start(f"kube-controller-manager {client} --root-ca-file {ca} --controllers *,-node-lifecycle-controller")
     start(f"kube-scheduler {client}")
     return ApiServer(ca, token)
+
+
+@contextlib.contextmanager
+def as_cluster_admin() -> Iterator[None]:
+    """Gives `kubectl` and `helm` all permissions. Afterwards, they have those of the tenant."""
+    system("kubectl", "config", "set-context", "--current", "--user", "operator")
+    yield
+    system("kubectl", "config", "set-context", "--current", "--user", "tenant")
+
+
+def enter_namespace(name: str) -> None:
+    """Creates a namespace with the usual policies of a shared cluster, and continues as its administrator."""
+    with as_cluster_admin():
+        for words in (
+            f"create namespace {name}",
+            f"label namespace {name} pod-security.kubernetes.io/enforce=restricted",
+            f"config set-context --current --namespace {name}",
+            "create quota tenant --hard requests.cpu=4,requests.memory=8Gi,limits.cpu=8,limits.memory=8Gi",
+            "create rolebinding tenant --clusterrole admin --user tenant",
+        ):
+            system("kubectl", *words.split())
+    wait_until(
+        "the role and the quota are in effect", lambda: get("quota/tenant")["status"], STEP_SECONDS, interval=1, ignore=(Problem,)
+    )
 
 
 def get(*what: str) -> Any:

@@ -6,12 +6,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use quartermaster_replica::metrics::RAFT_VOTERS;
+use quartermaster_types::api::Timestamp;
 use quartermaster_types::text;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::plan::{Pod, StatefulSet};
+use super::plan::{Pod, STUCK_AFTER, StatefulSet};
 use crate::Failure;
 
 /// The directory in which a pod finds the files of its service account.
@@ -58,9 +59,11 @@ impl Kubernetes {
             checksum: about["annotations"]["checksum/template"].as_str().map(str::to_owned),
             is_observed: status["observedGeneration"] == about["generation"],
             replicas: count(&set["spec"]["replicas"]),
+            existing: count(&status["replicas"]),
             updated: count(&status["updatedReplicas"]),
             available: count(&status["availableReplicas"]),
-            current_revision: string(&status["currentRevision"]),
+            creates_outdated_pods: count(&set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]) > 0
+                && status["currentRevision"] != status["updateRevision"],
             update_revision: string(&status["updateRevision"]),
         })
     }
@@ -75,11 +78,12 @@ impl Kubernetes {
         Ok(pods)
     }
 
-    /// Sets the revision from which pods are created, unless the StatefulSet has changed since it was read.
-    pub(super) async fn use_revision(&self, set: &StatefulSet, revision: &str) -> Result<(), String> {
+    /// Makes the pods below a partition start with the latest revision, unless the StatefulSet has changed since it was
+    /// read. Only the 0.4 chart needs and permits this.
+    pub(super) async fn use_latest_revision(&self, set: &StatefulSet) -> Result<(), String> {
         let patch = json!({
             "metadata": { "resourceVersion": set.resource_version },
-            "status": { "currentRevision": revision },
+            "status": { "currentRevision": set.update_revision },
         });
         self.send(Method::PATCH, &format!("{}/status", self.set_path(&set.name)), Some(patch)).await.map(drop)
     }
@@ -146,6 +150,14 @@ fn parse_pod(pod: &Value) -> Pod {
         status[list].as_array().and_then(|all| all.iter().find(|one| one[key] == value)).unwrap_or(&Value::Null)
     };
     let container = find("containerStatuses", "name", CONTAINER);
+    let readiness = find("conditions", "type", "Ready");
+    let is_ready = readiness["status"] == "True";
+
+    // A pod that has not been scheduled has no such condition.
+    let since = readiness["lastTransitionTime"].as_str().or(about["creationTimestamp"].as_str());
+    let since = since.and_then(|time| time.parse::<Timestamp>().ok());
+    let elapsed = since.map(|since| Duration::from_millis(crate::now().0.saturating_sub(since.millis())));
+
     Pod {
         name: string(&about["name"]),
         uid: string(&about["uid"]),
@@ -154,7 +166,8 @@ fn parse_pod(pod: &Value) -> Pod {
         address: status["podIP"].as_str().and_then(|address| address.parse().ok()),
         is_running: container["state"]["running"].is_object(),
         is_started: container["started"] == true,
-        is_ready: find("conditions", "type", "Ready")["status"] == "True",
+        is_ready,
+        is_stuck: !is_ready && elapsed.is_some_and(|elapsed| elapsed >= STUCK_AFTER),
     }
 }
 

@@ -1,21 +1,22 @@
 //! `cluster rollout`: replaces the outdated pods of a StatefulSet without taking away the cluster's majority.
 //!
 //! With the `Parallel` pod management policy, the StatefulSet controller deletes the highest outdated pod even while a
-//! lower one is down, and it ignores disruption budgets. The chart therefore sets a partition that covers every pod,
-//! which leaves all replacements to this command. The `OnDelete` strategy would be more direct, but server-side apply
-//! cannot switch an existing StatefulSet to it.
+//! lower one is down, and it ignores disruption budgets. The chart therefore uses the `OnDelete` strategy, which leaves
+//! all replacements to this command. A partition would not do, because it cannot select a lower pod before the higher
+//! ones, and changing it would conflict with Helm and GitOps tools.
 //!
-//! The controller creates the pods below the partition from `status.currentRevision`. This command sets that field and
-//! never writes to the spec, so it does not conflict with Helm or a GitOps tool.
+//! Those tools do not wait for a StatefulSet with that strategy, so they wait for this command's readiness probe.
 
 mod kubernetes;
 mod plan;
+mod probe;
 
 use std::time::Duration;
 
 use clap::Args;
 use kubernetes::Kubernetes;
-use plan::Step;
+use plan::{Pod, StatefulSet, Step};
+use probe::Probe;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{Context, Failure};
@@ -37,63 +38,93 @@ pub(crate) struct Rollout {
     /// Exit once the StatefulSet has this checksum/template annotation, and all of its pods are up to date and ready
     #[arg(long, value_name = "CHECKSUM")]
     until: Option<String>,
+    /// Only act while the StatefulSet has this checksum/template annotation
+    #[arg(long, value_name = "CHECKSUM", conflicts_with = "until")]
+    checksum: Option<String>,
+    /// Port for an HTTP readiness probe, which succeeds while all pods are up to date and ready
+    #[arg(long, value_name = "PORT")]
+    probe_port: Option<u16>,
 }
 
 impl Rollout {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let api = Kubernetes::from_pod()?;
+        let probe = Probe::default();
+        if let Some(port) = self.probe_port {
+            probe
+                .listen(port)
+                .await
+                .map_err(|error| Failure::failed(format!("cannot listen on port {port}: {error}")))?;
+        }
+
         // The first process of a container ignores SIGTERM unless it has a handler.
         let mut terminate = signal(SignalKind::terminate())
             .map_err(|error| Failure::failed(format!("cannot install a signal handler: {error}")))?;
         tokio::select! {
-            () = self.watch(&api, context) => Ok(()),
+            () = self.watch(&api, &probe, context) => Ok(()),
             _ = terminate.recv() => if self.until.is_some() { Err(Failure::interrupted()) } else { Ok(()) },
         }
     }
 
-    async fn watch(&self, api: &Kubernetes, context: &Context) {
+    async fn watch(&self, api: &Kubernetes, probe: &Probe, context: &Context) {
         let mut last_said = String::new();
         loop {
-            let (is_finished, message) = self.step(api).await.unwrap_or_else(|error| (false, error));
+            let (is_complete, message) = self.step(api).await.unwrap_or_else(|error| (false, error));
+            probe.set_ready(is_complete);
             if message != last_said {
                 context.out.say(&message);
                 last_said = message;
             }
-            if is_finished {
+            if is_complete && self.until.is_some() {
                 return;
             }
             tokio::time::sleep(INTERVAL).await;
         }
     }
 
-    /// Takes one step. Returns whether the command has finished, and a description of the step.
+    /// Takes one step. Returns whether the rollout is complete, and a description of the step.
     async fn step(&self, api: &Kubernetes) -> Result<(bool, String), String> {
         let set = api.stateful_set(&self.stateful_set).await?;
-        if set.is_complete() {
-            let is_finished = self.until.is_some() && self.until == set.checksum;
-            return Ok((is_finished, format!("all pods are ready and have revision {}", set.update_revision)));
+        // The previous rollout pod keeps running until its successor is ready, and a rollback may return to it.
+        if let Some(checksum) = self.checksum.as_ref().or(self.until.as_ref())
+            && set.checksum.as_ref() != Some(checksum)
+        {
+            return Ok((false, format!("waiting: the StatefulSet does not have the checksum {checksum}")));
         }
+        if set.is_complete() {
+            return Ok((true, format!("all pods are ready and have revision {}", set.update_revision)));
+        }
+        if set.is_observed && set.creates_outdated_pods {
+            api.use_latest_revision(&set).await?;
+            return Ok((false, format!("new pods now get revision {}", set.update_revision)));
+        }
+
         let pods = api.pods(&set).await?;
         let message = match plan::next(&set, &pods) {
             Step::Wait(reason) => format!("waiting: {reason}"),
-            Step::UseRevision(revision) => {
-                api.use_revision(&set, revision).await?;
-                format!("new pods now get revision {revision}")
-            }
             Step::Delete(pod) => {
+                check_voters(api, &set, &pods, pod).await?;
                 api.delete(pod).await?;
-                format!("deleted {}, which was outdated and not running", pod.name)
+                format!("deleted {}, which was outdated and not ready", pod.name)
             }
             Step::Evict(pod) => {
-                // Readiness does not show a pod that is still a learner, or a voter that no longer has a pod.
-                let voters = if pod.is_ready { api.voters(pod).await } else { None };
-                if let Some(voters) = voters.filter(|voters| *voters != set.replicas) {
-                    return Ok((false, format!("waiting: the cluster has {voters} voters and {} pods", set.replicas)));
-                }
+                check_voters(api, &set, &pods, pod).await?;
                 api.evict(pod).await?;
                 format!("evicted {}, which was outdated", pod.name)
             }
         };
         Ok((false, message))
     }
+}
+
+/// Fails if the cluster may need the vote of `pod`, because a voter no longer has a pod, or a pod is still a learner.
+/// Readiness shows neither.
+async fn check_voters(api: &Kubernetes, set: &StatefulSet, pods: &[Pod], pod: &Pod) -> Result<(), String> {
+    let Some(ready) = pods.iter().find(|pod| pod.is_ready) else { return Ok(()) };
+    let Some(voters) = api.voters(ready).await else { return Ok(()) };
+
+    if (pod.is_running && voters > set.replicas) || (pod.is_ready && voters < set.replicas) {
+        return Err(format!("waiting: the cluster has {voters} voters and {} pods", set.replicas));
+    }
+    Ok(())
 }
