@@ -187,6 +187,8 @@ class Operator:
             f"kubectl wait --for=condition={'Complete' if succeeds else 'Failed'} job/quartermaster-{name}",
             f"kubectl delete job/quartermaster-{name} --cascade=foreground",
         )
+        # The next Job may have the same name, and must not be confused with this one.
+        wait_until(f"{pod.name} is gone", lambda: not self.kubelet.pod(pod.name), STEP_SECONDS)
         return pod.log()
 
     def node_uids(self) -> dict[str, str]:
