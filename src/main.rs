@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use quartermaster_cli::Cli;
 use quartermaster_console::Manual;
 
 // Faster here than the allocators of glibc and jemalloc. It returns freed memory to the system after a second, so that
@@ -30,5 +29,5 @@ const MANUAL: Manual = Manual {
 };
 
 fn main() -> ExitCode {
-    Cli::main(MANUAL)
+    quartermaster_admin::main(MANUAL)
 }

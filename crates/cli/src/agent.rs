@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use quartermaster_agent::{self, Agent, AgentSettings, WatchSettings};
-use quartermaster_api::fields::pointer;
 use quartermaster_client::{Client, ClientError, Request, types};
-use quartermaster_server::node;
+use quartermaster_common::fields::pointer;
+use quartermaster_system::{logging, systemd};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -197,12 +197,12 @@ impl Run {
         let watch = self.watch.iter().map(|path| watch(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;
         let mut config = AgentSettings { watch, ..self.settings }.over(file).decide()?;
         config.credential_files = options.credential_files();
-        node::start_logging(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
-        self.config.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
+        logging::start(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
+        self.config.as_deref().into_iter().for_each(quartermaster_system::durable::sync_foreign);
         // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
         let signed_in = options.clone();
         let connect = move || -> Result<Client, ClientError> {
-            options.ca.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
+            options.ca.as_deref().into_iter().for_each(quartermaster_system::durable::sync_foreign);
             options.connect().map_err(|failure| ClientError::Config(failure.into_line()))
         };
         let agent = Agent::open(config, connect)?;
@@ -218,7 +218,7 @@ impl Run {
                     _ = interrupt.recv() => {}
                 }
             };
-            node::notify_ready();
+            systemd::notify_ready();
             if self.once {
                 tokio::select! {
                     done = agent.once() => Ok(done?),

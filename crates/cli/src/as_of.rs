@@ -1,7 +1,7 @@
 //! `--at`: the commands that support as-of queries, and the cluster's status at an earlier time.
 
-use quartermaster_api::fields::pointer;
 use quartermaster_client::{Request, types};
+use quartermaster_common::fields::pointer;
 use serde_json::json;
 
 use super::cluster::ClusterCommand as Cluster;
@@ -21,7 +21,7 @@ use super::token::TokenCommand as Token;
 use super::usage::UsageCommand as Usage;
 use super::user::UserCommand as User;
 use super::user_group::UserGroupCommand as UserGroup;
-use super::{Command, Context, Failure, Response, dispatch};
+use super::{Command, Context, Failure, Response, Server, dispatch};
 
 const CLUSTER: [Field; 7] = [
     ("Cluster", pointer!(Cluster.name), Kind::Plain),
@@ -45,7 +45,7 @@ const STACKS: [Field; 3] = [
 ];
 
 /// Rejects a command that would make a change or ignore `--at`.
-pub(super) fn check(command: &Command) -> Result<(), Failure> {
+pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
     match command {
         Command::Status(_)
         | Command::Whoami
@@ -79,7 +79,7 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
 }
 
 /// Runs a command. With `--at`, also prints the record and time that the output refers to.
-pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Result<(), Failure> {
     let done = match command {
         Command::Status(_) if context.client.is_as_of() => status(context).await,
         Command::Cluster(Cluster::Status) if context.client.is_as_of() => cluster(context).await,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quartermaster_api::health::is_up;
 use quartermaster_client::types::{Checksums, Digest, Member};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::health::is_up;
 use serde::Serialize;
 use serde_json::json;
 

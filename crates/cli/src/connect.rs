@@ -24,7 +24,7 @@ const MAX_SIGN_OUT_TIME: Duration = Duration::from_secs(2);
 /// The cluster's addresses and the user's credentials.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Client options")]
-pub(super) struct ClientOptions {
+pub struct ClientOptions {
     /// Node addresses; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
     #[arg(long, global = true, env = "QUARTERMASTER_ADDR", value_name = "URL[,URL…]", value_delimiter = ',')]
     addr: Vec<String>,
@@ -231,7 +231,7 @@ impl ClientOptions {
     }
 
     /// Returns a client with credentials, prompting for the password if necessary.
-    pub(super) fn connect(&self) -> Result<Client, Failure> {
+    pub fn connect(&self) -> Result<Client, Failure> {
         let client = match self.id_token_file() {
             Some(path) => self.connect_with_id_token(path)?,
             None => self.client(self.credential()?)?,
@@ -263,7 +263,7 @@ impl ClientOptions {
     }
 
     /// Returns the CA certificates in PEM, if any are given.
-    pub(super) fn ca_text(&self) -> Result<Option<String>, Failure> {
+    pub fn ca_text(&self) -> Result<Option<String>, Failure> {
         match &self.ca {
             Some(path) => super::files::read_text(path, MAX_FILE_BYTES).map(Some),
             None => Ok(self.stored().and_then(|stored| stored.ca.clone())),
@@ -281,7 +281,7 @@ impl ClientOptions {
     }
 
     /// Asks for confirmation, unless `yes` is set or this is a dry run.
-    pub(super) fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
+    pub fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
         prompt::confirm(question, yes || self.dry_run)
     }
 
@@ -293,7 +293,7 @@ impl ClientOptions {
     }
 
     /// Returns the total timeout of a request.
-    pub(super) const fn timeout(&self) -> Duration {
+    pub const fn timeout(&self) -> Duration {
         self.timeout
     }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use quartermaster_client::types::Timestamp;
 use quartermaster_client::url_of;
-use quartermaster_replica::durable;
+use quartermaster_system::durable;
 use serde::{Deserialize, Serialize};
 
 use super::{Failure, files, toml_file};

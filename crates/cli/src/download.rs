@@ -6,22 +6,22 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quartermaster_client::Download;
-use quartermaster_replica::durable;
-use quartermaster_server::room::{self, CheckedWriter, Keep};
+use quartermaster_system::durable;
+use quartermaster_system::room::{self, CheckedWriter, Keep};
 
 use super::files::cannot_write;
 use super::{Failure, files, print};
 
 /// An incomplete download.
-pub(super) struct Part {
-    pub(super) path: PathBuf,
+pub struct Part {
+    pub path: PathBuf,
     name: PathBuf,
     /// Locked, so that another command does not mistake it for the leftover of a killed one.
     file: File,
 }
 
 impl Part {
-    pub(super) fn create(name: &Path, mode: u32) -> Result<Part, Failure> {
+    pub fn create(name: &Path, mode: u32) -> Result<Part, Failure> {
         if name.exists() {
             return Err(Failure::usage(format!("{} already exists", name.display())).hint("choose another file name"));
         }
@@ -37,12 +37,12 @@ impl Part {
     }
 
     /// Checks that there is room to save and verify a backup of this size.
-    pub(super) fn check_room_for_backup(&self, bytes: u64) -> Result<(), Failure> {
+    pub fn check_room_for_backup(&self, bytes: u64) -> Result<(), Failure> {
         room::check_backup(&self.file, bytes, &std::env::temp_dir()).map_err(|error| cannot_write(&self.name, &error))
     }
 
     /// Writes a download of about `expected` bytes to the file, and returns its actual size.
-    pub(super) async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
+    pub async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
         let failed = |error| cannot_write(&self.name, &error);
         Keep::ReserveAndCheckpoint.check(&self.file, expected.unwrap_or(0)).map_err(failed)?;
 
@@ -59,7 +59,7 @@ impl Part {
     }
 
     /// Renames the file to its final name.
-    pub(super) fn keep(self) -> Result<(), Failure> {
+    pub fn keep(self) -> Result<(), Failure> {
         durable::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))
     }
 }

@@ -4,15 +4,11 @@ use std::fmt;
 use std::process::ExitCode;
 
 use quartermaster_agent::AgentError;
-use quartermaster_api::api::refusal_messages::for_people;
-use quartermaster_api::auth::password::PasswordError;
 use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of, port_of};
+use quartermaster_common::refusal_messages::for_people;
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
-use quartermaster_replica::identity::IdentityError;
-use quartermaster_server::config::ConfigError;
-use quartermaster_server::node::NodeError;
-use quartermaster_server::setup::SetupError;
+use quartermaster_system::identity::IdentityError;
 
 /// The exit codes, as `--help` shows them.
 pub(super) const TABLE: &str = "\
@@ -93,7 +89,7 @@ pub struct Failure {
     /// The exit code.
     pub exit: Exit,
     /// The error message; empty if there is nothing to print.
-    pub(super) message: String,
+    pub message: String,
     /// The nodes that were tried, and why each attempt failed.
     pub(super) tried: Vec<Attempt>,
     /// Advice on how to resolve the error.
@@ -118,11 +114,11 @@ impl Failure {
         Failure { exit, message: message.into(), tried: Vec::new(), hint: None, cause: None }
     }
 
-    pub(super) fn failed(message: impl Into<String>) -> Failure {
+    pub fn failed(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Failed, message)
     }
 
-    pub(super) fn usage(message: impl Into<String>) -> Failure {
+    pub fn usage(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Usage, message)
     }
 
@@ -130,7 +126,7 @@ impl Failure {
         Failure::new(Exit::Unhealthy, message)
     }
 
-    pub(super) fn refused(message: impl Into<String>) -> Failure {
+    pub fn refused(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Refused, message)
     }
 
@@ -154,10 +150,15 @@ impl Failure {
         }
     }
 
-    pub(super) fn hint(mut self, hint: impl Into<String>) -> Failure {
+    pub fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hint = Some(hint.into());
         self.cause = None;
         self
+    }
+
+    /// Lists the nodes that were tried before `other` occurred.
+    pub fn with_attempts_of(self, other: Failure) -> Failure {
+        Failure { tried: other.tried, ..self }
     }
 
     /// Returns the message and the hint without the `error:` prefix, for use inside another error or a log line.
@@ -257,16 +258,6 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     (None, hint)
 }
 
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Failure {
-        let failure = Failure::usage(error.to_string());
-        match error {
-            ConfigError::NotDataDir(_) => failure.hint("check --data-dir, and that the node's disk is mounted"),
-            _ => failure,
-        }
-    }
-}
-
 impl From<IdentityError> for Failure {
     fn from(error: IdentityError) -> Failure {
         Failure::usage(error.to_string())
@@ -305,33 +296,6 @@ impl From<AgentError> for Failure {
             AgentError::Failed(why) => Failure::failed(why),
             AgentError::Config(why) => Failure::usage(why),
             AgentError::Client(error) => error.into(),
-        }
-    }
-}
-
-impl From<NodeError> for Failure {
-    fn from(error: NodeError) -> Failure {
-        Failure::failed(error.to_string())
-    }
-}
-
-impl From<SetupError> for Failure {
-    fn from(error: SetupError) -> Failure {
-        let message = error.to_string();
-        match error {
-            SetupError::Invalid(_)
-            | SetupError::File { .. }
-            | SetupError::Config(_)
-            | SetupError::Identity(_)
-            | SetupError::Password(PasswordError::Length(_)) => Failure::usage(message),
-            SetupError::Sync { .. } | SetupError::Random(_) | SetupError::Password(_) | SetupError::Node(_) => {
-                Failure::failed(message)
-            }
-            SetupError::Client(error) => error.into(),
-            SetupError::RemovalUnconfirmed { source, .. } => {
-                Failure { tried: Failure::from(*source).tried, ..Failure::usage(message) }
-            }
-            SetupError::WithHint { source, hint } => Failure::from(*source).hint(hint),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! `journal explain`: explains the outcome of a journal record.
 
-use quartermaster_api::api::refusal_messages::for_people;
-use quartermaster_api::fields::{name, pointer};
 use quartermaster_client::types::{Explanation, JournalRecord};
 use quartermaster_client::{Client, Request};
+use quartermaster_common::fields::{name, pointer};
+use quartermaster_common::refusal_messages::for_people;
 use serde_json::Value;
 
 use super::print::{self, Field, Kind};

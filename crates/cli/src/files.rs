@@ -3,12 +3,10 @@
 use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io::Read as _;
-use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 
-use quartermaster_replica::durable::{self, PRIVATE, PUBLIC};
-use quartermaster_server::setup::dirs::LOST_AND_FOUND;
-pub(super) use quartermaster_server::setup::dirs::lock;
+use quartermaster_system::durable::{self, PRIVATE, PUBLIC};
+pub use quartermaster_system::open_files::lock;
 use quartermaster_types::text;
 
 use super::Failure;
@@ -25,18 +23,18 @@ pub(super) fn config_dir() -> Option<PathBuf> {
 }
 
 /// Opens a file for reading.
-pub(super) fn open(path: &Path) -> Result<File, Failure> {
+pub fn open(path: &Path) -> Result<File, Failure> {
     let file = if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { File::open(path) };
     file.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
 /// Returns the directory that contains `file`.
-pub(super) fn parent(file: &Path) -> &Path {
+pub fn parent(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Reads a file, or standard input for `-`.
-pub(super) fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
+pub fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()));
     let mut bytes = Vec::new();
     let limit = max_bytes as u64 + 1;
@@ -56,12 +54,12 @@ pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure
 }
 
 /// Creates a new file. If `private`, it is never readable by anyone but its owner.
-pub(super) fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
+pub fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
     durable::create(path, bytes, if private { PRIVATE } else { PUBLIC }).map_err(|error| cannot_write(path, &error))
 }
 
 /// Atomically replaces a file with one that only its owner can read.
-pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     durable::replace(path, bytes, PRIVATE).map_err(|error| cannot_write(path, &error))
 }
 
@@ -70,33 +68,13 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     fs::write(path, bytes).map_err(|error| cannot_write(path, &error))
 }
 
-pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::usage(format!("cannot write {}: {error}", path.display()))
+/// Makes the entries of a directory durable.
+pub(super) fn sync_dir(dir: &Path) -> Result<(), Failure> {
+    durable::sync_dir(dir).map_err(|error| Failure::failed(format!("cannot sync {}: {error}", dir.display())))
 }
 
-/// Recursively changes the owner of `path` to that of the data directory. The command may run as root, but the
-/// service's user must be able to write there.
-pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failure> {
-    fn give(path: &Path, owner: (u32, u32)) -> std::io::Result<()> {
-        if path.ends_with(LOST_AND_FOUND) {
-            return Ok(());
-        }
-        let about = fs::symlink_metadata(path)?;
-        if (about.uid(), about.gid()) != owner {
-            lchown(path, Some(owner.0), Some(owner.1))?;
-        }
-        if about.is_dir() {
-            for entry in fs::read_dir(path)? {
-                give(&entry?.path(), owner)?;
-            }
-        }
-        Ok(())
-    }
-    let given = fs::metadata(data_dir).and_then(|dir| give(path, (dir.uid(), dir.gid())));
-    given.map_err(|error| {
-        Failure::failed(format!("cannot change the owner of {}: {error}", path.display()))
-            .hint("use chown to give it the same owner as the data directory")
-    })
+pub fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("cannot write {}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! `group`: lists license groups and chooses the active one.
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_common::fields::pointer;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure};

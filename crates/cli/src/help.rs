@@ -1,14 +1,12 @@
 //! The layout of `--help` and the man pages: commands in groups, client options at the top level only, and examples
 //! for every command.
 //!
-//! Arguments are parsed and completed with the plain [`Cli::command`], in which nothing is hidden.
+//! Arguments are parsed and completed with the plain `Cli::command`, in which nothing is hidden.
 
-use clap::{Arg, Command, CommandFactory as _};
-
-use super::Cli;
+use clap::{Arg, Command};
 
 /// The top-level commands, in the order in which `--help` lists them.
-pub(super) const GROUPS: [(&str, &[&str]); 7] = [
+pub const GROUPS: [(&str, &[&str]); 7] = [
     ("Basic commands", &["login", "logout", "whoami", "context", "status", "message"]),
     ("License commands", &["license", "key", "group", "seat", "source", "renewals"]),
     ("Usage commands", &["usage", "statement", "pool", "stack", "slave", "agent"]),
@@ -24,8 +22,8 @@ const CLIENT_OPTIONS: &str = "See `quartermaster --help` for client options such
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}";
 
 /// Returns the command tree for `--help`.
-pub(super) fn for_terminal() -> Command {
-    let mut root = with_examples(CLIENT_OPTIONS);
+pub fn for_terminal(root: Command) -> Command {
+    let mut root = with_examples(root, CLIENT_OPTIONS);
     // Building adds the `help` command.
     root.build();
     let groups = GROUPS.map(|(heading, names)| format_group(&root, heading, names)).join("\n\n");
@@ -36,8 +34,8 @@ pub(super) fn for_terminal() -> Command {
 }
 
 /// Returns the command tree for the man pages, which refer to the client options under SEE ALSO.
-pub(super) fn for_man_pages() -> Command {
-    let mut root = with_examples("").disable_help_subcommand(true);
+pub(super) fn for_man_pages(root: Command) -> Command {
+    let mut root = with_examples(root, "").disable_help_subcommand(true);
     root.build();
     root
 }
@@ -54,8 +52,7 @@ fn format_group(root: &Command, heading: &str, names: &[&str]) -> String {
 }
 
 /// Returns a tree in which each subcommand hides the client options, and ends with its examples and `footer`.
-fn with_examples(footer: &str) -> Command {
-    let root = Cli::command();
+fn with_examples(root: Command, footer: &str) -> Command {
     let globals = root.get_arguments().filter(|arg| arg.is_global_set());
     let hidden: Vec<Arg> = globals.map(|arg| arg.clone().hide(true)).collect();
     let text = help_text(&root);
@@ -86,7 +83,7 @@ pub(super) fn help_text(command: &Command) -> String {
 }
 
 /// Returns the examples in a help text, each with its continuation lines.
-pub(super) fn examples(text: &str) -> Vec<String> {
+pub fn examples(text: &str) -> Vec<String> {
     let mut examples: Vec<String> = Vec::new();
     for line in text.lines().skip_while(|line| *line != "Examples:").skip(1).take_while(|line| !line.is_empty()) {
         match examples.last_mut().filter(|example| example.ends_with('\\')) {
@@ -98,6 +95,6 @@ pub(super) fn examples(text: &str) -> Vec<String> {
 }
 
 /// True if `example` runs the command `path`, such as `quartermaster pool list`, or one of its subcommands.
-pub(super) fn invokes(example: &str, path: &str) -> bool {
+pub fn invokes(example: &str, path: &str) -> bool {
     format!("{example} ").contains(&format!("{path} "))
 }

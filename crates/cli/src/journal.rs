@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::{Client, Journal, Newest, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::name::hex;
-use quartermaster_server::node;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind};
-use super::{Context, Failure, csv, layout};
+use super::{Context, Failure, Server, csv, layout};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -102,12 +101,12 @@ const COLUMNS: [Field; 7] = [
 ];
 
 impl JournalCommand {
-    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+    pub(super) async fn run<S: Server>(self, context: &Context) -> Result<(), Failure> {
         if let JournalCommand::Verify { data_dir, checkpoint: Some(file) } = self {
-            return super::position::verify(context, &file, data_dir.as_deref()).await;
+            return super::position::verify::<S>(context, &file, data_dir.as_deref()).await;
         }
         if let JournalCommand::Verify { data_dir: Some(dir), .. } = self {
-            return recompute(context, &dir);
+            return recompute::<S>(context, &dir);
         }
         let client = context.client.connect()?;
         match self {
@@ -228,14 +227,14 @@ fn record_row(record: &Value, with_header: bool) -> String {
 }
 
 /// Recomputes both hash chains of a stopped node's journal.
-fn recompute(context: &Context, data_dir: &Path) -> Result<(), Failure> {
+fn recompute<S: Server>(context: &Context, data_dir: &Path) -> Result<(), Failure> {
     let bar = print::bar(u64::MAX, "checking records");
-    let verified = node::verify(data_dir, None, |done, all| {
+    let verified = S::verify_journal(data_dir, None, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });
     bar.finish_and_clear();
-    let verified = verified.map_err(|error| Failure::refused(format!("{}: {error}", data_dir.display())))?;
+    let verified = verified?;
     let output = json!({
         "seq": verified.seq,
         "digest": hex(&verified.digest),

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::NewKey;
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey};

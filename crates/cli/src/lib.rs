@@ -1,10 +1,11 @@
 //! The command-line interface, with one module per command. Data goes to standard output, messages go to standard
 //! error, and the exit code reports the result.
+//!
+//! This crate does not depend on the server. Its public modules are for the `admin` crate, which does; see [`server`].
 
 mod agent;
 mod agent_check;
 mod as_of;
-mod backup;
 mod bench;
 mod changes;
 mod cluster;
@@ -13,14 +14,13 @@ mod config;
 mod connect;
 mod contexts;
 mod csv;
-mod dev;
-mod download;
+pub mod download;
 mod exit;
 mod explain;
-mod files;
+pub mod files;
 mod group;
 mod health;
-mod help;
+pub mod help;
 mod hint;
 mod journal;
 mod key;
@@ -35,30 +35,30 @@ mod list;
 mod login;
 mod man;
 mod message;
-mod new_credential;
+pub mod new_credential;
 mod oidc;
 mod period;
 mod pool;
 mod pool_gate;
 mod position;
-mod print;
-mod prompt;
+pub mod print;
+pub mod prompt;
 mod renewals;
 mod replay;
-mod report;
+pub mod report;
 mod report_file;
 mod response;
 mod role;
 mod search;
 mod seat;
-mod serve;
+pub mod server;
 mod settings;
 mod slave;
 mod source;
 mod source_feature;
 mod stack;
 mod statement;
-mod status;
+pub mod status;
 mod times;
 mod tips;
 mod token;
@@ -68,21 +68,20 @@ mod usage_headroom;
 mod usage_history;
 mod user;
 mod user_group;
-mod warnings;
+pub mod warnings;
 
-#[cfg(test)]
-mod tests;
-
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use connect::ClientOptions;
 pub use exit::{Exit, Failure};
 use print::{Format, Output};
-use quartermaster_api::build_info;
-use quartermaster_server::config::Manual;
+use quartermaster_common::build_info;
 use response::Response;
+pub use server::NoServer;
+use server::{Server, ServerCommand as _};
 
 /// Returns the end of the top-level help. Commands without examples of their own take theirs from here.
 fn after_help() -> String {
@@ -99,30 +98,29 @@ Examples:
 /// A high-availability license server for usage quotas and floating seats.
 #[derive(Debug, Parser)]
 #[command(name = "quartermaster", version, long_version = build_info::LONG_VERSION, after_help = after_help(), propagate_version = true)]
-pub struct Cli {
+pub struct Cli<S: Server> {
     #[command(flatten)]
     client: ClientOptions,
     /// Output format; use json or csv in scripts
     #[arg(short, long, global = true, env = "QUARTERMASTER_OUTPUT", value_name = "FORMAT", default_value = "table")]
     output: Format,
     #[command(subcommand)]
-    command: Command,
+    command: Command<S>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum Command<S: Server> {
     /// Run a node
-    Serve(Box<serve::Serve>),
+    Serve(Box<S::Serve>),
     /// Measure and report the growth of log files, and monitor other license servers
     Agent(Box<agent::AgentCommand>),
     /// Show the cluster's health and any problems that need attention
     Status(status::Status),
     /// Create a cluster and manage its nodes
     #[command(subcommand)]
-    Cluster(cluster::ClusterCommand),
+    Cluster(cluster::ClusterCommand<S>),
     /// Save and verify backups
-    #[command(subcommand)]
-    Backup(backup::BackupCommand),
+    Backup(S::Backup),
     /// Issue, install and manage licenses
     #[command(subcommand)]
     License(license::LicenseCommand),
@@ -214,7 +212,7 @@ enum Command {
     Version,
 }
 
-impl Command {
+impl<S: Server> Command<S> {
     /// True if the command supports `--dry-run`, which requires that all its effects go through the API.
     const fn can_preview(&self) -> bool {
         use cluster::ClusterCommand as Cluster;
@@ -246,12 +244,14 @@ impl Command {
     }
 
     /// True if the command uses a saved login. Services, probes and offline commands must not depend on who runs them.
-    const fn takes_context(&self) -> bool {
-        use backup::BackupCommand as Backup;
+    fn takes_context(&self) -> bool {
         use cluster::ClusterCommand as Cluster;
         use license::LicenseCommand as License;
         if let Command::Agent(agent) = self {
             return !agent.is_local();
+        }
+        if let Command::Backup(backup) = self {
+            return !S::is_offline(backup);
         }
         !matches!(
             self,
@@ -272,27 +272,26 @@ impl Command {
                         | Cluster::Rescue(_)
                         | Cluster::Rollout(_)
                 )
-                | Command::Backup(Backup::Inspect { .. } | Backup::Verify { .. })
                 | Command::License(License::Keygen { .. } | License::Sign { .. } | License::Inspect { .. })
         )
     }
 }
 
 /// The options that all commands share.
-struct Context {
-    client: ClientOptions,
-    out: Output,
+pub struct Context {
+    pub client: ClientOptions,
+    pub out: Output,
 }
 
-impl Cli {
-    /// Parses the program's arguments and runs the command. `serve` makes `manual` available in the console.
+impl<S: Server> Cli<S> {
+    /// Parses the program's arguments and runs the command.
     #[must_use]
-    pub fn main(manual: Manual) -> ExitCode {
+    pub fn main(server: S) -> ExitCode {
         let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into()).collect();
-        let cli = match Cli::try_parse().map_err(|error| tips::correct(error, &arguments)) {
+        let cli = match Self::try_parse().map_err(|error| tips::correct(error, &arguments)) {
             Ok(cli) => cli,
             Err(error) if is_help(&error) => {
-                let help = help::for_terminal().try_get_matches().err().unwrap_or(error);
+                let help = help::for_terminal(Self::command()).try_get_matches().err().unwrap_or(error);
                 help.exit()
             }
             Err(error) if error.use_stderr() && is_seat_run() => {
@@ -315,7 +314,7 @@ impl Cli {
                 }
             };
         }
-        cli.run(manual).map_or_else(
+        cli.run(server).map_or_else(
             |failure| {
                 if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
                     times::skip_lookup();
@@ -327,8 +326,16 @@ impl Cli {
         )
     }
 
+    /// Parses a command line, ignoring the `QUARTERMASTER_*` variables. Tests use this to be independent of who runs them.
+    pub fn parse_without_variables(args: impl IntoIterator<Item: Into<OsString> + Clone>) -> Result<Self, clap::Error> {
+        fn without_variables(command: clap::Command) -> clap::Command {
+            command.mut_args(|argument| argument.env(None)).mut_subcommands(without_variables)
+        }
+        Self::from_arg_matches(&without_variables(Self::command()).try_get_matches_from(args)?)
+    }
+
     /// Runs the command. A failure carries the exit code.
-    fn run(self, manual: Manual) -> Result<(), Failure> {
+    pub fn run(self, server: S) -> Result<(), Failure> {
         let Cli { client, output, command } = self;
         if client.is_as_of() {
             as_of::check(&command)?;
@@ -340,7 +347,7 @@ impl Cli {
             print::say("dry run: showing what would happen, without changing anything");
         }
         if let Command::Serve(serve) = command {
-            return serve.run(manual);
+            return server.serve(*serve);
         }
         let is_login = matches!(command, Command::Login(_));
         let client = if command.takes_context() { client.with_context(is_login)? } else { client };
@@ -379,18 +386,20 @@ fn is_seat_run() -> bool {
     arguments.windows(2).any(|pair| pair == ["seat", "run"])
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))
 }
 
 /// Runs blocking work on another thread, so that the command can still be interrupted.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> + Send + 'static) -> Result<T, Failure> {
+pub async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(Failure::failed(format!("background task failed: {error}"))))
 }
 
-async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
+async fn dispatch<S: Server>(command: Command<S>, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Serve(_) => unreachable!("a node starts its own runtime"),
         Command::Agent(command) => command.run(context).await,
@@ -420,16 +429,16 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Context(command) => command.run(context),
         Command::Config(command) => command.run(context).await,
         Command::Settings(command) => command.run(context).await,
-        Command::Journal(command) => command.run(context).await,
+        Command::Journal(command) => command.run::<S>(context).await,
         Command::Report(command) => command.run(context).await,
         Command::Bench(bench) => bench.run(context).await,
         Command::Health(command) => command.run(context).await,
         Command::Completion { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "quartermaster", &mut script);
+            clap_complete::generate(shell, &mut Cli::<S>::command(), "quartermaster", &mut script);
             context.out.text(&String::from_utf8_lossy(&script))
         }
-        Command::Man(pages) => pages.run(context),
+        Command::Man(pages) => pages.run(Cli::<S>::command(), context),
         Command::Version => {
             let version = serde_json::json!({
                 "name": "quartermaster",
@@ -444,7 +453,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
 
 /// Returns the wall-clock time, for signing and display only. Replicated state never depends on it.
 #[expect(clippy::disallowed_methods, reason = "an issuer has no cluster to ask for the time")]
-fn now() -> quartermaster_core::domain::time::Moment {
+pub fn now() -> quartermaster_core::domain::time::Moment {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     quartermaster_core::domain::time::Moment(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

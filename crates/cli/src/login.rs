@@ -3,10 +3,10 @@
 use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
-use quartermaster_api::health::with_name;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Identity, Page, Token};
 use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Proxy, Secret};
+use quartermaster_common::health::with_name;
 use serde_json::{Value, json};
 
 use super::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};

@@ -1,9 +1,9 @@
 //! `message`: lists the cluster's current warnings and violations.
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
+use quartermaster_common::fields::pointer;
 use quartermaster_core::projection::messages::Category;
 
 use super::print::{Field, Kind, format_cell, grid, plain};

@@ -7,14 +7,14 @@ use quartermaster_client::{Client, Request};
 use super::{Failure, files, print};
 
 /// Checks that a new file can be written, before the credential for it is created.
-pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
+pub fn check_writable(path: &Path) -> Result<(), Failure> {
     files::write_new(path, b"", true)?;
     std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
 }
 
 /// Removes the credential at `path` if printing its details failed. A closed pipe does not count as a failure, because
 /// the reader chose to stop.
-pub(super) fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(), Failure> {
+pub fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(), Failure> {
     match shown {
         Err(failure) if failure != Failure::broken_pipe() => {
             drop(std::fs::remove_file(path));
@@ -31,7 +31,7 @@ pub(super) async fn revoke_token(client: &Client, id: u64, failure: Failure) -> 
 }
 
 /// Revokes a ticket that could not be delivered, and returns `failure`.
-pub(super) async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Failure {
+pub async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Failure {
     revoke(client, Request::revoke_ticket(node), &format!("the ticket for node {node}")).await;
     failure
 }

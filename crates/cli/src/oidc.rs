@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
-use quartermaster_api::api::native::trust_rule;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{
     CheckedIdToken, GroupLink, GroupLinks, IdTokenRequest, NewIdentity, OidcProviderKind, OidcStatus, PeopleMove,
     TrustRule, TrustRules, User, UserGroup,
 };
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::convert::trust_rule;
+use quartermaster_common::fields::pointer;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind, plain};

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
-use quartermaster_api::health::option;
 use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave};
 use quartermaster_client::{Client, Request};
+use quartermaster_common::fields::pointer;
+use quartermaster_common::health::option;
 use quartermaster_types::quantity;
 
 use super::list::{self, Names};

@@ -2,17 +2,16 @@
 
 use std::path::Path;
 
-use quartermaster_api::audit::{Found, Position};
-use quartermaster_api::fields::name;
 use quartermaster_client::types::{JournalChain, SignedPosition};
 use quartermaster_client::{Client, Request};
+use quartermaster_common::audit::{Found, Position};
+use quartermaster_common::fields::name;
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_server::node;
 use serde_json::json;
 
 use super::print::{self, Field, Kind};
 use super::report::TIMEOUT;
-use super::{Context, Failure, Response, blocking, files};
+use super::{Context, Failure, Response, Server, blocking, files};
 
 /// Maximum size of a checkpoint file, which contains a certificate and a few lines.
 const MAX_POSITION_BYTES: usize = 64 << 10;
@@ -44,11 +43,11 @@ pub(super) fn refused(file: &Path, why: impl ToString) -> Failure {
 }
 
 /// Checks the journal of the cluster, or of a stopped node, against a checkpoint.
-pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
+pub(super) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
     let position = read(file, &context.client.authority()?)?;
     let seq = position.seq;
     let found = match data_dir {
-        Some(dir) => in_files(dir, seq).await?,
+        Some(dir) => in_files::<S>(dir, seq).await?,
         None => in_cluster(context, &position).await?,
     };
     position.compare(found).map_err(|why| {
@@ -72,15 +71,15 @@ pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Pat
     context.out.one(&output, &FIELDS)
 }
 
-async fn in_files(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
+async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
     let (dir, bar) = (data_dir.to_owned(), print::bar(u64::MAX, "checking records"));
     blocking(move || {
-        let verified = node::verify(&dir, Some(seq), |done, all| {
+        let verified = S::verify_journal(&dir, Some(seq), |done, all| {
             bar.set_length(all);
             bar.set_position(done);
         });
         bar.finish_and_clear();
-        Ok(verified.map_err(|why| refused(&dir, why))?.asked.map(|(audit, digest)| Found { audit, digest }))
+        Ok(verified?.asked)
     })
     .await
 }

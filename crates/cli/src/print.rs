@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quartermaster_client::types::{Page, PoolGate};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::native::rfc3339;
-use quartermaster_server::room;
+use quartermaster_system::room;
 use quartermaster_types::duration;
 use quartermaster_types::quantity;
 use quartermaster_types::text::{controls_terminal, escape_controls};
@@ -31,7 +31,7 @@ pub(super) enum Format {
 
 /// The type of a field, which determines how a table formats it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
     /// A value that needs no formatting.
     Plain,
     /// A number of bytes.
@@ -63,7 +63,7 @@ pub(super) enum Kind {
 }
 
 /// A column or a labeled line: its heading, the JSON pointer to its value, and its type.
-pub(super) type Field = (&'static str, &'static str, Kind);
+pub type Field = (&'static str, &'static str, Kind);
 
 /// The JSON pointer to the items of a page.
 pub(super) const ITEMS: &str = {
@@ -79,7 +79,7 @@ const MAX_INLINE_BYTES: usize = 40;
 
 /// Writes data to standard output in the chosen format.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Output {
+pub struct Output {
     format: Format,
     /// The message to print instead of an empty table.
     if_empty: Option<&'static str>,
@@ -127,7 +127,7 @@ impl Output {
     }
 
     /// Writes `value` as JSON, or `text` in the other formats.
-    pub(super) fn either(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+    pub fn either(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.is_json() {
             return self.text(&format!("{value:#}\n"));
         }
@@ -152,13 +152,13 @@ impl Output {
     }
 
     /// Writes a list: the whole response as JSON, or its `items` as a table.
-    pub(super) fn list(self, response: &Value, columns: &[Field]) -> Result<(), Failure> {
+    pub fn list(self, response: &Value, columns: &[Field]) -> Result<(), Failure> {
         let items = response.pointer(ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         self.if_empty(self.if_empty.unwrap_or("nothing found")).either(response, || self.table(items, columns))
     }
 
     /// Writes one object: as JSON, or with a line for each field.
-    pub(super) fn one(self, value: &Value, fields: &[Field]) -> Result<(), Failure> {
+    pub fn one(self, value: &Value, fields: &[Field]) -> Result<(), Failure> {
         self.either(
             value,
             || if self.is_csv() { csv(std::slice::from_ref(value), fields) } else { lines(value, fields) },
@@ -166,7 +166,7 @@ impl Output {
     }
 
     /// Prints a message on standard error.
-    pub(super) fn say(self, message: &str) {
+    pub fn say(self, message: &str) {
         say(message);
     }
 }
@@ -181,7 +181,7 @@ fn check_room(bytes: u64) -> std::io::Result<()> {
 }
 
 /// Prints a message on standard error. Write errors are ignored, because the command has already taken effect.
-pub(super) fn say(message: &str) {
+pub fn say(message: &str) {
     let lines: Vec<String> = times::in_text(message).split('\n').map(plain).collect();
     drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
 }
@@ -204,7 +204,7 @@ pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
 }
 
 /// Formats a value for a table cell.
-pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
+pub fn cell(value: Option<&Value>, kind: Kind) -> String {
     let Some(value) = value else { return "-".to_owned() };
     match (kind, value) {
         (Kind::Quota, Value::Null) => "MAX".to_owned(),
@@ -259,7 +259,7 @@ pub(super) fn format_cell(value: impl serde::Serialize, kind: Kind) -> String {
 }
 
 /// Replaces control characters, so that names chosen by other users cannot control the terminal.
-pub(super) fn plain(text: &str) -> String {
+pub fn plain(text: &str) -> String {
     text.replace(controls_terminal, "\u{fffd}")
 }
 
@@ -274,7 +274,7 @@ pub(super) fn duration_text(from: Moment, to: Moment) -> String {
 }
 
 /// Returns a progress bar on standard error. It is hidden without a terminal, and for fewer than two steps.
-pub(super) fn bar(count: u64, what: &'static str) -> ProgressBar {
+pub fn bar(count: u64, what: &'static str) -> ProgressBar {
     if count < 2 || !is_interactive() {
         return ProgressBar::hidden();
     }
@@ -284,7 +284,7 @@ pub(super) fn bar(count: u64, what: &'static str) -> ProgressBar {
 }
 
 /// Returns a spinner on standard error. It is hidden without a terminal.
-pub(super) fn spinner(what: impl Into<String>) -> ProgressBar {
+pub fn spinner(what: impl Into<String>) -> ProgressBar {
     if !is_interactive() {
         return ProgressBar::hidden();
     }

@@ -3,8 +3,8 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 
-use quartermaster_api::auth::token::PREFIX;
 use quartermaster_client::Secret;
+use quartermaster_common::credentials::TOKEN_PREFIX;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use super::{Failure, files};
@@ -17,10 +17,10 @@ const JWT_PREFIX: &str = "eyJ";
 const MIN_TOKEN_CHARS: usize = 40;
 
 /// Reads a secret from a file, or from standard input for `-`.
-pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
+pub fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
     // The usual "file not found" error would print the token.
     let is_token =
-        |name: &str| (name.starts_with(PREFIX) || name.starts_with(JWT_PREFIX)) && name.len() > MIN_TOKEN_CHARS;
+        |name: &str| (name.starts_with(TOKEN_PREFIX) || name.starts_with(JWT_PREFIX)) && name.len() > MIN_TOKEN_CHARS;
     if path.to_str().is_some_and(is_token) && !path.exists() {
         return Err(Failure::usage(format!("the path given for the {what} file looks like a token"))
             .hint("write the token to a file and pass that file's path"));
@@ -33,7 +33,7 @@ pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
 }
 
 /// Reads a new secret from a file, or prompts for it twice so that a typo cannot lock the user out.
-pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret, Failure> {
+pub fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret, Failure> {
     if let Some(path) = path {
         let is_missing = path != Path::new("-") && !path.exists();
         let hint = "create the file first, for example with `openssl rand -hex 16 > FILE`";
@@ -46,7 +46,7 @@ pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<
 
 /// Returns a random password that is never shown.
 pub(super) fn unknown_password() -> Secret {
-    Secret::new(&format!("{}{}", quartermaster_api::auth::password::DISCARDED, uuid::Uuid::new_v4()))
+    Secret::new(&format!("{}{}", quartermaster_common::credentials::DISCARDED, uuid::Uuid::new_v4()))
 }
 
 /// Prompts for a secret. `flag` is the option to suggest if there is no terminal.

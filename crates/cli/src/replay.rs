@@ -1,9 +1,9 @@
 //! `--replay 30d`: shows what effect a change to a pool or license would have had on recent days.
 
 use clap::Args;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::DryRunReplay;
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_types::duration;
 use serde_json::Value;
 

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quartermaster_api::audit::report::{self, Verified};
 use quartermaster_client::Request;
+use quartermaster_common::audit::report::{self, Verified};
 use quartermaster_core::codec::sha256::Hashing;
 use quartermaster_core::domain::name::hex;
-use quartermaster_server::room::CheckedWriter;
+use quartermaster_system::room::CheckedWriter;
 use serde_json::json;
 
 use super::download::Part;
@@ -20,7 +20,7 @@ use super::print::{self, Field, Kind};
 use super::{Context, Failure, blocking, files};
 
 /// Timeout for a node to read all audit records or to prepare a backup.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "\
 Examples:

@@ -6,7 +6,7 @@ use quartermaster_client::{Client, ClientError, Request};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub(super) struct Response<T> {
+pub struct Response<T> {
     body: T,
     /// Includes the fields that only a newer node knows.
     pub(super) json: Value,

@@ -1,9 +1,9 @@
 //! `role`: manages roles, which are named sets of permissions.
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::RoleRights;
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::account::user::Right;
 
 use super::print::{Field, Kind};

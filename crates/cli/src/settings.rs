@@ -1,10 +1,10 @@
 //! `settings`: shows and changes the cluster's settings.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use quartermaster_api::fields::pointer;
-use quartermaster_api::settings::{SETTINGS, Setting, Unit};
 use quartermaster_client::Request;
 use quartermaster_client::types::{NewChoice, SettingsChanges};
+use quartermaster_common::fields::pointer;
+use quartermaster_common::settings::{SETTINGS, Setting, Unit};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_types::duration::missing_unit_warning;
 use serde_json::{Map, Value};

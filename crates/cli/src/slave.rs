@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{MovedSlaves, Slave, SlaveChanges};
 use quartermaster_client::{Client, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_types::duration;
 
 use super::list::{self, Names};

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use quartermaster_agent::{self, AgentSettings};
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
     Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text,
 };
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::time::Moment;
 use serde_json::json;
 

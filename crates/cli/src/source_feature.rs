@@ -2,8 +2,8 @@
 
 use clap::Args;
 use quartermaster_agent::Checked;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_common::fields::pointer;
 
 use super::print::{Field, Kind, grid, plain};
 use super::{Context, Failure};

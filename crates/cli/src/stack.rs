@@ -1,8 +1,8 @@
 //! `stack`: shows stacks, which combine the quotas of licenses of the same kind.
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_common::fields::pointer;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure};

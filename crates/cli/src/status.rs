@@ -1,12 +1,12 @@
 //! `status`: prints a one-screen summary of the cluster's health, which the exit code also reflects.
 
 use clap::Args;
-use quartermaster_api::fields::pointer;
-use quartermaster_api::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
 use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::fields::pointer;
+use quartermaster_common::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
 use quartermaster_types::quantity::human;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -81,7 +81,7 @@ async fn part<T: DeserializeOwned>(client: &Client, request: Request) -> Result<
 }
 
 /// Returns the cluster's state, which may be stale if there is no quorum.
-pub(super) async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
+pub async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
     Ok(best_informed(client).await?.1)
 }
 

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use quartermaster_api::fields::name;
 use quartermaster_client::types::Timestamp;
 use quartermaster_client::{Client, ClientConfig, Credential, IdToken, Proxy, Request};
-use quartermaster_replica::Zone;
+use quartermaster_common::fields::name;
+use quartermaster_system::zone::Zone;
 
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
@@ -81,7 +81,7 @@ fn zone() -> Option<&'static (String, Zone)> {
 }
 
 fn known_or_utc(name: Option<String>) -> (String, Zone) {
-    let name = name.filter(|name| quartermaster_replica::is_zone(name)).unwrap_or_else(|| "UTC".to_owned());
+    let name = name.filter(|name| quartermaster_system::zone::is_zone(name)).unwrap_or_else(|| "UTC".to_owned());
     let zone = Zone::named(&name);
     (name, zone)
 }

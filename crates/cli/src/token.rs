@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quartermaster_api::fields::name;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{NewToken, TokenAnswer};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::fields::name;
+use quartermaster_common::fields::pointer;
 use quartermaster_types::duration;
 
 use super::print::{Field, Kind};

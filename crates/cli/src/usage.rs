@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::UsageHours;
 use quartermaster_client::{Report, ReportResult, Request, Row};
+use quartermaster_common::fields::pointer;
 use quartermaster_types::quantity;
 use serde::Serialize;
 use serde_json::{Value, json};

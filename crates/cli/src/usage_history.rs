@@ -2,9 +2,9 @@
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
-use quartermaster_api::fields::{name, pointer};
 use quartermaster_client::types::{Date, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::fields::{name, pointer};
 use quartermaster_core::domain::rules::Rules;
 use serde_json::{Value, json};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
 use quartermaster_client::{Client, Request, Secret};
+use quartermaster_common::fields::pointer;
 
 use super::list::{self, Names};
 use super::print::{Field, Kind, Output, format_cell, grid, lines};

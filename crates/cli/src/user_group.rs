@@ -1,9 +1,9 @@
 //! `user-group`: manages groups of users. For license groups, see `group`.
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
+use quartermaster_common::fields::pointer;
 
 use super::list::{self, Names};
 use super::print::{Field, Kind, lines};

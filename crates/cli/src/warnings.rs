@@ -19,7 +19,7 @@ pub(crate) fn warn(message: &str) {
 }
 
 /// Parses the duration in a command-line option, and warns if it has no unit.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
+pub fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
     let parsed = duration::parse(text)?;
     if let Some(warning) = duration::missing_unit_warning(text) {
         warn(&warning);
@@ -29,7 +29,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationE
 
 /// Warns about a settings file without any content, such as a failed download leaves. Comments count as content, because
 /// the packaged files consist of them.
-pub(crate) fn empty_file(path: Option<&Path>) {
+pub fn empty_file(path: Option<&Path>) {
     // A pipe cannot be read twice.
     if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty()))
     {

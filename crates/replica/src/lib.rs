@@ -6,13 +6,12 @@
 //! - `node` starts and stops a replica and connects its parts. [`Replica`] is the interface for other crates.
 //! - `write`, `read`, `apply` and `cluster` are the tasks of a running replica. They reach each other through
 //!   `node::shared::Shared`.
-//! - `log`, `peers`, `store`, `identity`, `metrics` and `types` import nothing from the layers above them.
+//! - `log`, `peers`, `store`, `metrics` and `types` import nothing from the layers above them.
 //!
 //! `docs/architecture.md` has a diagram of the tasks, threads and channels.
 
 pub mod apply;
 mod cluster;
-pub mod identity;
 pub mod log;
 pub mod metrics;
 mod node;
@@ -28,7 +27,6 @@ pub use apply::backup::BackupFiles;
 pub use apply::flusher::FlushPolicy;
 pub use cluster::calendar::next_calendar;
 pub use cluster::timing::Timing;
-pub use cluster::zone::{Zone, is_zone};
 pub use node::handle::Cluster;
 pub use node::obstacles::addresses::recall_addresses;
 pub use node::replica::Replica;
@@ -37,6 +35,8 @@ pub use node::stats::Stats;
 pub use node::status::{MemberStatus, Status};
 pub use node::{in_memory, offline};
 pub use peers::messages::Build;
+pub use quartermaster_system::identity;
+pub use quartermaster_system::zone::{Zone, is_zone};
 pub use read::as_of;
 pub use read::published_state::Readers;
 pub use read::view::View;

@@ -3,5 +3,4 @@
 pub mod config;
 pub mod http;
 pub mod node;
-pub mod room;
 pub mod setup;

@@ -138,6 +138,8 @@ def surfaces(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None
         for name, about in old[part].items():
             verdict.judge(f"{part}: {name}", surface.lost({name: about}, new[part]))
     before, after = surface.loosened(old["openapi"]), surface.loosened(new["openapi"])
+    surface.correct_parameter_types(before)
+    after = surface.inlined(after, before)
     verdict.judge("openapi: requests need no more than before", surface.demands(before, after))
     verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
     for path, methods in before["paths"].items():

@@ -131,6 +131,34 @@ def loosened(document: dict[str, Any]) -> dict[str, Any]:
     return dict(json.loads(json.dumps(document).replace('"oneOf":', '"anyOf":')))
 
 
+def inlined(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
+    """Returns `new` with the definitions of the variants in place of their names, if `old` does not have these names."""
+    schemas = new["components"]["schemas"]
+
+    def resolve(variant: dict[str, Any]) -> Any:
+        name = variant.get("$ref", "").rpartition("/")[2]
+        return schemas[name] if name and name not in old["components"]["schemas"] else variant
+
+    enums = {name: {**one, "anyOf": list(map(resolve, one["anyOf"]))} for name, one in schemas.items() if "anyOf" in one}
+    return {**new, "components": {**new["components"], "schemas": schemas | enums}}
+
+
+MISTYPED = {
+    r"/(tokens|sessions|cluster/members)/\S+ id|/cluster/tickets/\S+ node|/journal/{seq} seq": "integer",
+    r"/journal(/checksums)? after": "integer",
+    r"/slaves name|/reports/true-up person": "array",
+}
+"""The real types of the parameters that releases up to 0.4 described as strings. The requests are the same."""
+
+
+def correct_parameter_types(document: dict[str, Any]) -> None:
+    for path, methods in document["paths"].items():
+        for parameter in (one for route in methods.values() for one in route.get("parameters", [])):
+            for pattern, kind in MISTYPED.items():
+                if re.fullmatch(pattern, f"{path.removeprefix('/api/v1')} {parameter['name']}"):
+                    parameter["schema"]["type"] = kind
+
+
 def lost(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
     """What the old surface has and the new one has not. Lists are sets here: their order means nothing."""
     if isinstance(old, dict) and isinstance(new, dict):

@@ -75,9 +75,10 @@ fn row(method: &str, path: &str, query: &[&str]) -> (String, String, String) {
 
 #[test]
 fn the_pages_list_the_implemented_routes() {
-    let answered = elastic::routes::ROUTES.iter().map(|route| row(route.method, route.path, route.query)).collect();
+    let answered =
+        elastic::routes::ROUTES.iter().map(|route| row(route.method, route.path, route.vendor_query)).collect();
     assert_eq!(rows(include_str!("../../../docs/dialects/elastic.md")), answered);
-    let answered = redis::ROUTES.iter().map(|route| row(route.method, route.path, route.query)).collect();
+    let answered = redis::ROUTES.iter().map(|route| row(route.method, route.path, route.vendor_query)).collect();
     assert_eq!(rows(include_str!("../../../docs/dialects/redis.md")), answered);
 }
 

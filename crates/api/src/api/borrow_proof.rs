@@ -2,38 +2,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+pub use quartermaster_common::borrow_proof::{Borrowed, FORMAT};
 use quartermaster_core::domain::seat::Session;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::identity::IdentityError;
 use quartermaster_types::api::BorrowProof;
-use serde::{Deserialize, Serialize};
 
 use super::Context;
-
-/// The name of the proof format.
-pub const FORMAT: &str = "quartermaster-borrow-1";
-
-/// The statement of a proof. The signature covers its JSON, with the fields in this order.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Borrowed {
-    /// The cluster's id.
-    pub cluster: String,
-    /// The session.
-    pub seat: u64,
-    /// The seat's type.
-    #[serde(rename = "type")]
-    pub seat_type: String,
-    /// The borrower.
-    pub user: String,
-    /// The client's name for itself.
-    pub client: String,
-    /// The session's number of workers.
-    pub workers: u64,
-    /// The time of issue, in Unix milliseconds of cluster time.
-    pub issued_ms: u64,
-    /// The expiry, in Unix milliseconds of cluster time. It is never later than that of the seat type's licenses.
-    pub until_ms: u64,
-}
 
 /// Creates the proof for a borrowed session; `None` when this node has no certificate to sign with.
 ///

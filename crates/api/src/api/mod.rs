@@ -18,7 +18,6 @@ pub mod offload;
 pub mod oidc_login;
 mod pipeline;
 pub mod redis;
-pub mod refusal_messages;
 pub mod request;
 pub mod request_metrics;
 pub mod response;
@@ -39,8 +38,8 @@ use error::{ApiError, BadRequest};
 use offload::Offload;
 pub use pipeline::consistency;
 use pipeline::serve;
+pub use quartermaster_common::refusal_messages::{self, truncate};
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_replica::identity::CurrentSigner;
 use quartermaster_replica::metrics;
 use quartermaster_replica::{Replica, View};
@@ -374,15 +373,5 @@ impl Call {
     #[must_use]
     pub fn caller(&self) -> &Caller {
         self.caller.as_ref().expect("only public endpoints have no caller")
-    }
-}
-
-/// Truncates client input before it is quoted in a message.
-#[must_use]
-pub fn truncate(text: &str) -> String {
-    if text.chars().count() <= MAX_NAME_CHARS {
-        text.to_owned()
-    } else {
-        text.chars().take(MAX_NAME_CHARS).chain(['…']).collect()
     }
 }

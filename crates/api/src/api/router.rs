@@ -60,8 +60,10 @@ pub struct Route {
     pub is_for_owners: bool,
     /// True if a token that is now good only for its seats may call the route.
     pub is_for_lapsed: bool,
-    /// The supported query parameters.
-    pub query: &'static [&'static str],
+    /// The query parameters of a native route.
+    pub query: &'static [Parameter],
+    /// The names of the query parameters that the vendor's product accepts.
+    pub vendor_query: &'static [&'static str],
     /// The vendor's name for the required permission.
     pub permission: &'static str,
     pub docs: Docs,
@@ -79,6 +81,31 @@ pub struct Docs {
     pub response: Option<Shape>,
     /// The statuses of a successful response with a body.
     pub statuses: &'static [StatusCode],
+    /// The type of the parameters in the path.
+    pub path_type: ParameterType,
+}
+
+/// A query parameter.
+#[derive(Debug, Clone, Copy)]
+pub struct Parameter {
+    pub name: &'static str,
+    pub kind: ParameterType,
+    pub description: &'static str,
+}
+
+/// The type of a parameter in generated clients.
+#[derive(Debug, Clone, Copy)]
+pub enum ParameterType {
+    Text,
+    /// Text that can be given several times.
+    Repeated,
+    /// An integer that is not negative.
+    Integer,
+    Boolean,
+    Date,
+    OneOf(&'static [&'static str]),
+    /// The name of one of these fields, with an optional `-` in front.
+    SortBy(fn() -> Vec<&'static str>),
 }
 
 /// The format of a request or response body.
@@ -135,7 +162,14 @@ pub(super) const fn page<T: ToSchema>() -> Shape {
 impl Route {
     /// Creates a route with all options at their defaults.
     pub(super) const fn new(method: &'static str, path: &'static str, needs: Needs, handler: Handler) -> Route {
-        let docs = Docs { id: "", summary: "", request: None, response: None, statuses: &[StatusCode::OK] };
+        let docs = Docs {
+            id: "",
+            summary: "",
+            request: None,
+            response: None,
+            statuses: &[StatusCode::OK],
+            path_type: ParameterType::Text,
+        };
         Route {
             method,
             path,
@@ -148,6 +182,7 @@ impl Route {
             is_for_owners: false,
             is_for_lapsed: false,
             query: &[],
+            vendor_query: &[],
             permission: "",
             docs,
         }
@@ -177,8 +212,17 @@ impl Route {
         Route { is_for_owners: true, ..self }
     }
 
-    pub(super) const fn query(self, query: &'static [&'static str]) -> Route {
+    pub(super) const fn query(self, query: &'static [Parameter]) -> Route {
         Route { query, ..self }
+    }
+
+    pub(super) const fn vendor_query(self, vendor_query: &'static [&'static str]) -> Route {
+        Route { vendor_query, ..self }
+    }
+
+    /// Declares that the parameter in the path is an integer.
+    pub(super) const fn integer_id(self) -> Route {
+        Route { docs: Docs { path_type: ParameterType::Integer, ..self.docs }, ..self }
     }
 
     pub(super) const fn permission(self, permission: &'static str) -> Route {
@@ -199,6 +243,12 @@ impl Route {
 
     pub(super) const fn statuses(self, statuses: &'static [StatusCode]) -> Route {
         Route { docs: Docs { statuses, ..self.docs }, ..self }
+    }
+
+    /// Returns true if the route has a query parameter with this name.
+    #[must_use]
+    pub fn takes(&self, name: &str) -> bool {
+        self.query.iter().any(|parameter| parameter.name == name)
     }
 
     /// Returns true if the route changes nothing.

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _, phc::PasswordHash};
 use argon2::{Algorithm, Argon2, Params, Version};
+pub use quartermaster_common::credentials::{
+    DISCARDED, InvalidLength, MAX_PASSWORD_BYTES, MIN_PASSWORD_BYTES, check_password as check,
+};
 use quartermaster_core::domain::name::Name;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -14,13 +17,6 @@ use super::AuthError;
 
 /// The prefix of passwords that the console generates. The console requires such a password to be changed at login.
 pub const ONE_TIME: &str = "one-time-";
-/// The prefix of the random passwords that the command line sends for accounts without one. Unlike a new field, this
-/// works with every version of the API.
-pub const DISCARDED: &str = "quartermaster-no-password-";
-/// Minimum password length in bytes.
-pub const MIN_PASSWORD_BYTES: usize = 8;
-/// Maximum password length in bytes, which bounds the cost of hashing.
-pub const MAX_PASSWORD_BYTES: usize = 1024;
 /// Number of hashing threads. Each hash uses one core and 19 MiB.
 const HASH_THREADS: usize = 2;
 /// Maximum number of queued hashes; further requests fail as busy. At 25 ms per hash on two threads, the last one
@@ -41,23 +37,11 @@ fn argon2() -> Argon2<'static> {
 /// An error that prevents a password from being set.
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
-    /// The password is too short or too long. Contains its length in bytes.
-    #[error("a password must be {MIN_PASSWORD_BYTES} to {MAX_PASSWORD_BYTES} bytes long, not {0}")]
-    Length(usize),
+    #[error(transparent)]
+    Length(#[from] InvalidLength),
     /// The system could not provide random bytes or memory.
     #[error("cannot hash the password: {0}")]
     Hash(argon2::password_hash::Error),
-}
-
-/// Validates a new password.
-///
-/// # Errors
-/// Fails if the password is too short or too long.
-pub const fn check(password: &str) -> Result<(), PasswordError> {
-    match password.len() {
-        MIN_PASSWORD_BYTES..=MAX_PASSWORD_BYTES => Ok(()),
-        bytes => Err(PasswordError::Length(bytes)),
-    }
 }
 
 /// Hashes a password to a PHC string. This takes tens of milliseconds of CPU time.

@@ -3,11 +3,10 @@
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+pub use quartermaster_common::credentials::TOKEN_PREFIX as PREFIX;
 use quartermaster_core::domain::name::{Hash, sha256};
 use quartermaster_replica::Unavailable;
 
-/// The prefix of every token, which lets secret scanners recognize a leaked one.
-pub const PREFIX: &str = "qm_";
 /// The length of a token's random part in base64.
 const RANDOM_CHARS: usize = 43;
 

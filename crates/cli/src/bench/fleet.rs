@@ -108,7 +108,7 @@ impl Fleet {
         if self.accounts.is_some() && !matches!(config.credential, Credential::Basic { .. }) {
             return Err(Failure::usage("--accounts requires --user and a password"));
         }
-        quartermaster_server::node::raise_open_files_limit();
+        quartermaster_system::open_files::raise_limit();
 
         let start = Instant::now();
         let end = start + self.warm_up + self.measure;

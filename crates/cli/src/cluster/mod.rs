@@ -1,15 +1,6 @@
 //! `cluster`: creates a cluster, shows its state and changes its members.
 
-mod cert;
-mod hosts;
-mod init;
-mod next_step;
-mod prepare;
-mod rescue;
-mod reset_admin;
-mod restore;
 mod rollout;
-mod ticket;
 pub(super) mod time;
 pub(super) mod upgrade;
 
@@ -17,18 +8,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
-use quartermaster_api::health;
 use quartermaster_client::types::{Cluster, MemberAddresses, MemberRole, NewLeader};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::address::{API_HINT, api_host, check_peer};
+use quartermaster_common::fields::pointer;
+use quartermaster_common::health;
 use quartermaster_core::domain::name::hex;
-use quartermaster_replica::identity;
-use quartermaster_server::setup::{api_host, check_peer};
+use quartermaster_system::identity;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, Response, files, status};
+use crate::server::{Server, ServerCommand as _};
 use crate::warnings;
 
 const EXAMPLES: &str = "\
@@ -47,23 +39,23 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
-pub(super) enum ClusterCommand {
+pub(super) enum ClusterCommand<S: Server> {
     /// Generate the files that nodes need to create a cluster, join one, replace a lost node or renew certificates
-    Prepare(Box<prepare::Prepare>),
+    Prepare(Box<S::Prepare>),
     /// Create a new, empty cluster manually, without prepared files (offline)
-    Init(Box<init::Init>),
+    Init(Box<S::Init>),
     /// Create a one-time ticket that lets a new node join
-    Ticket(ticket::TicketArgs),
+    Ticket(S::Ticket),
     /// Join a cluster with a ticket, and create the new node's data directory
-    Join(ticket::Join),
+    Join(S::Join),
     /// Reset an administrator's password, using the cluster's CA (offline)
-    ResetAdmin(reset_admin::ResetAdmin),
+    ResetAdmin(S::ResetAdmin),
     /// Issue new certificates for a node, or create a new CA (offline)
-    Cert(cert::Cert),
+    Cert(S::Cert),
     /// Create a single-node cluster from a backup (offline)
-    Restore(restore::Restore),
+    Restore(S::Restore),
     /// Recover from one surviving disk when a majority of the nodes is permanently lost (offline)
-    Rescue(rescue::Rescue),
+    Rescue(S::Rescue),
     /// Show the cluster and its members; exits with 5 if the cluster is not healthy
     Status,
     /// Print the site id that vendors bind licenses to: a hash of the CA's public key
@@ -134,13 +126,13 @@ const MEMBERS: [Field; 13] = [
 /// Interval between checks of a learner's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-impl ClusterCommand {
+impl<S: Server> ClusterCommand<S> {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             ClusterCommand::Prepare(prepare) => prepare.run(context).await,
-            ClusterCommand::Init(init) => init.run(context),
-            ClusterCommand::Cert(cert) => cert.run(context),
-            ClusterCommand::ResetAdmin(reset) => reset.run(context),
+            ClusterCommand::Init(init) => init.run(context).await,
+            ClusterCommand::Cert(cert) => cert.run(context).await,
+            ClusterCommand::ResetAdmin(reset) => reset.run(context).await,
             ClusterCommand::Restore(restore) => restore.run(context).await,
             ClusterCommand::Rescue(rescue) => rescue.run(context).await,
             ClusterCommand::Ticket(ticket) => ticket.run(context).await,
@@ -164,8 +156,8 @@ impl ClusterCommand {
             ClusterCommand::Rollout(rollout) => rollout.run(context).await,
             ClusterCommand::Time(time) => time.run(context).await,
             ClusterCommand::Update { node, peer, api } => {
-                peer.as_deref().map(check_peer).transpose()?;
-                api.as_deref().map(api_host).transpose()?;
+                peer.as_deref().map(check_peer).transpose().map_err(Failure::usage)?;
+                api.as_deref().map(api_host).transpose().map_err(|message| Failure::usage(message).hint(API_HINT))?;
                 let client = context.client.connect()?;
                 let request = Request::update_member(node_id(&client, &node).await?, &MemberAddresses { peer, api });
                 list_members(context, &Response::to(request, &client).await?)

@@ -1,10 +1,10 @@
 //! `cluster time`: compares cluster time with the nodes' clocks, and can set it to match them.
 
 use clap::Args;
-use quartermaster_api::fields::pointer;
-use quartermaster_api::health::{from_clocks, time_problem, to_cluster_time};
 use quartermaster_client::Request;
 use quartermaster_client::types::{Cluster, Member};
+use quartermaster_common::fields::pointer;
+use quartermaster_common::health::{from_clocks, time_problem, to_cluster_time};
 use serde_json::{Value, json};
 
 use crate::print::{self, Field, Kind};

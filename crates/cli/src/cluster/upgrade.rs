@@ -2,10 +2,10 @@
 //! longer be members.
 
 use clap::Args;
-use quartermaster_api::fields::pointer;
-use quartermaster_api::health::next_upgrade_step;
 use quartermaster_client::Request;
 use quartermaster_client::types::Cluster;
+use quartermaster_common::fields::pointer;
+use quartermaster_common::health::next_upgrade_step;
 use serde_json::json;
 
 use crate::print::{self, Field, Kind};

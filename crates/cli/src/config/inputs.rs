@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use quartermaster_api::auth::password;
 use quartermaster_client::Request;
+use quartermaster_common::credentials;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, Term};
@@ -118,7 +118,7 @@ pub(super) fn passwords(wanted: &Config, found: &Current, dir: &Path) -> Result<
     let read = |name: &str, file: &Path| {
         let at = ["users", name, "password_file"];
         let secret = prompt::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
-        password::check(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
+        credentials::check_password(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
     };
     let unknown = || Ok(prompt::unknown_password());
     new.map(|(name, user)| {

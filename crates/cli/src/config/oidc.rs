@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_api::api::native::{group_link, trust_rule};
 use quartermaster_client::Request;
 use quartermaster_client::types::{GroupLink, GroupLinks, TrustRule, TrustRules};
+use quartermaster_common::convert::{group_link, trust_rule};
 use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, OidcEvent};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::name::Name;

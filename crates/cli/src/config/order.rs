@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_api::api::refusal_messages;
+use quartermaster_common::refusal_messages;
 use quartermaster_core::domain::account::right::{has_right, rights_of};
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, User, UserCommand};
 use quartermaster_core::domain::command::{Command, Intent, IntentId};

@@ -1,7 +1,7 @@
 //! Computes the steps from the cluster's current configuration to the one in the file. The steps depend only on those
 //! two inputs, so if a run stops at any step, the next plan finishes the work.
 
-use quartermaster_api::api::refusal_messages;
+use quartermaster_common::refusal_messages;
 use quartermaster_core::domain::refusal::Refusal;
 
 use super::accounts::{self, Passwords};

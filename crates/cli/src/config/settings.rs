@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_api::api::native::domain_changes;
-use quartermaster_api::settings::{SETTINGS, Setting};
 use quartermaster_client::Request;
 use quartermaster_client::types::{self, NewChoice, SettingsChanges};
+use quartermaster_common::convert::domain_changes;
+use quartermaster_common::settings::{SETTINGS, Setting};
 use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
 use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::State;
-use quartermaster_server::node::is_zone;
+use quartermaster_system::zone::is_zone;
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};

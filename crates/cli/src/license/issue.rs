@@ -380,7 +380,7 @@ async fn lock_config_dir() -> Result<File, Failure> {
         let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
         let opened = DirBuilder::new().recursive(true).mode(0o700).create(&dir).and_then(|()| File::open(&dir));
         let lock = opened.map_err(|error| files::cannot_write(&dir, &error))?;
-        missing.into_iter().try_for_each(|dir| quartermaster_server::setup::dirs::sync(files::parent(dir)))?;
+        missing.into_iter().try_for_each(|dir| files::sync_dir(files::parent(dir)))?;
         // Some file systems do not support locks. The command still works without one.
         drop(lock.lock());
         Ok(lock)

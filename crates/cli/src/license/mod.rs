@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
-use quartermaster_api::api::native::term;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::{Client, Request, types};
+use quartermaster_common::convert::term;
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::{Map, hex};

@@ -1,9 +1,9 @@
 //! `seat bind` and `seat unbind`: tie a seat type to a feature of another license server.
 
 use clap::Args;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{Holding, NewSeatBinding, Page, Source, SourceHolder};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::seat::binding::UNIT;
 use serde_json::Value;
 

@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_types::duration::millis;
 use serde_json::Value;
 

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use quartermaster_api::api::borrow_proof::{Borrowed, FORMAT};
-use quartermaster_api::fields::{name, pointer};
 use quartermaster_client::types::{BorrowAnswer, BorrowProof};
 use quartermaster_client::{self, Expected, Program};
+use quartermaster_common::borrow_proof::{Borrowed, FORMAT};
+use quartermaster_common::fields::{name, pointer};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::identity;
+use quartermaster_system::identity;
 use serde_json::{Value, json};
 
 use super::SESSION;

@@ -117,8 +117,8 @@ impl Action {
                 None => url.join(segment),
             };
         }
-        for name in route.query {
-            url = url.with(name, plain(&fields.remove(*name).unwrap_or_default()));
+        for name in route.query.iter().map(|parameter| parameter.name) {
+            url = url.with(name, plain(&fields.remove(name).unwrap_or_default()));
         }
         let method = Method::from_bytes(route.method.as_bytes()).unwrap_or_default();
         Ok(Call::new(method, url, (self.body)(subject, fields.into())))

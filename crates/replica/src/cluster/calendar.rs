@@ -7,8 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
-
-use super::zone::zone_or_utc;
+use quartermaster_system::zone::zone_or_utc;
 
 /// Maximum number of minutes to search for the start of a day whose midnight was skipped. This is longer than any gap
 /// in any zone's history (Apia skipped a whole day in 2011).
@@ -91,7 +90,8 @@ fn number(day: Date) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::zone::zone;
+    use quartermaster_system::zone::zone;
+
     use super::*;
 
     fn at(text: &str) -> Moment {

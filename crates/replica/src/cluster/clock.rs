@@ -9,11 +9,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use jiff::tz::TimeZone;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
+use quartermaster_system::zone::zone_or_utc;
 use tokio::sync::Notify;
 
 use super::calendar::calendar;
 use super::time::must_be_set;
-use super::zone::zone_or_utc;
 
 /// Maximum forward step that does not require a majority of wall clocks to agree. The limit prevents a single wrong
 /// clock from expiring licenses.

@@ -12,4 +12,3 @@ pub(crate) mod outages;
 pub(crate) mod peer_status;
 pub(crate) mod time;
 pub(crate) mod timing;
-pub(crate) mod zone;

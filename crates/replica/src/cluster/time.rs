@@ -3,11 +3,11 @@
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_system::zone::zone_or_utc;
 use quartermaster_types::api::MemberRole;
 
 use super::calendar::calendar_back;
 use super::clock::{self, Clock, FREE_STEP_MS, MAX_STEP_MS, MAX_WAIT_MS};
-use super::zone::zone_or_utc;
 use crate::node::shared::Shared;
 use crate::{MemberStatus, Replica, Unavailable};
 

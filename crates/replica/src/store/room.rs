@@ -1,70 +1,11 @@
 //! Disk space of the `state` database: how much is free, how much a merge needs, and how much dropping rows would free.
 
-use std::io;
-use std::os::fd::AsFd;
-use std::path::Path;
-
+pub use quartermaster_system::space::Space;
 use rocksdb::{Range, ReadOptions};
-use rustix::fs::{StatVfs, fstatvfs, statvfs};
 
 use super::error::StoreError;
 use super::state_db::{Retention, StateDb, WHAT, row_key};
 use super::tables::{Run, runs};
-
-/// Space that a merge leaves free for the log and for flushes. A small disk keeps a sixteenth of its size instead.
-const SPARE_BYTES: u64 = 64 << 20;
-/// Space that a merge leaves free for RocksDB's own files if nothing else is writing.
-const MIN_SPARE_BYTES: u64 = 512 << 10;
-/// Free space that a node needs for its log, flushes and merges. A small disk reserves an eighth of its size instead.
-const RESERVE_BYTES: u64 = 512 << 20;
-
-/// The size of a file system, in bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Space {
-    /// Free space available to this process.
-    pub free: u64,
-    /// Total size.
-    pub total: u64,
-}
-
-impl Space {
-    /// Measures the file system that contains an open file or directory.
-    ///
-    /// # Errors
-    /// Fails if the file system cannot be queried.
-    pub fn of(file: impl AsFd) -> io::Result<Space> {
-        Ok(Space::new(&fstatvfs(file)?))
-    }
-
-    /// Measures the file system that contains `path`.
-    pub(crate) fn at(path: &Path) -> io::Result<Space> {
-        Ok(Space::new(&statvfs(path)?))
-    }
-
-    fn new(disk: &StatVfs) -> Space {
-        let [free, total] = [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-        // Some network and FUSE file systems report no size at all. They must not look full.
-        if total == 0 { Space { free: u64::MAX, total: u64::MAX } } else { Space { free, total } }
-    }
-
-    /// Returns the space that a node keeps free, in addition to that for its next checkpoint.
-    #[must_use]
-    pub fn reserve(self) -> u64 {
-        RESERVE_BYTES.min(self.total / 8)
-    }
-
-    /// Adds the space that [`Space::needed_for`] sets aside for a running node, so that a merge can use it.
-    pub(crate) fn without_other_writers(self) -> Space {
-        Space { free: self.free.saturating_add(self.needed_for(0)).saturating_sub(MIN_SPARE_BYTES), ..self }
-    }
-
-    /// Returns the free space needed to write about this many bytes of tables while the node keeps running.
-    #[must_use]
-    pub fn needed_for(self, bytes: u64) -> u64 {
-        // The size is an estimate, so add 10%.
-        bytes.saturating_add(bytes / 10).saturating_add(SPARE_BYTES.min(self.total / 16))
-    }
-}
 
 impl StateDb {
     /// Measures the file system of the database.

@@ -7,7 +7,6 @@ mod durability;
 mod encoding;
 pub(crate) mod fixture;
 pub(crate) mod health;
-mod identity;
 mod log;
 mod partitions;
 mod peers;

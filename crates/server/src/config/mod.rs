@@ -16,6 +16,7 @@ use std::time::Duration;
 pub use network::Network;
 pub use node_file::NodeFile;
 use quartermaster_api::auth::oidc::{self, ProviderSettings};
+pub use quartermaster_common::address::is_host_and_port;
 pub use quartermaster_console::Manual;
 pub use quartermaster_types::LogFormat;
 use quartermaster_types::text;
@@ -327,14 +328,6 @@ impl Settings {
         config.check()?;
         Ok(config)
     }
-}
-
-/// Returns true if `address` has the form `HOST:PORT`.
-#[must_use]
-pub fn is_host_and_port(address: &str) -> bool {
-    address
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0))
 }
 
 /// Parses `ID=HOST:PORT`.

@@ -22,9 +22,8 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::durable;
 use quartermaster_replica::identity::{CurrentSigner, Signer};
 use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable};
+use quartermaster_system::room::{self, CheckedWriter, KEEP_FREE_VARIABLE};
 use tokio::time::{Instant, sleep};
-
-use crate::room::{self, CheckedWriter, KEEP_FREE_VARIABLE};
 
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

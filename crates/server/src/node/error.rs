@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use quartermaster_replica::identity::IdentityError;
-use tracing_subscriber::filter::ParseError;
+use quartermaster_system::logging::LoggingError;
 
 use crate::config::ConfigError;
 use crate::http::tls::TlsError;
@@ -25,11 +25,11 @@ pub enum NodeError {
     /// The node's databases cannot be created, verified, or used by this version.
     #[error(transparent)]
     Data(Box<dyn Error + Send + Sync>),
-    /// The global logger or metrics recorder cannot be installed.
+    /// The global metrics recorder cannot be installed.
     #[error(transparent)]
     Telemetry(Box<dyn Error + Send + Sync>),
-    #[error("invalid --log filter `{filter}`: {source}; try `--log info`")]
-    LogFilter { filter: String, source: ParseError },
+    #[error(transparent)]
+    Logging(LoggingError),
     #[error("cannot open {}: {source}", path.display())]
     Open { path: PathBuf, source: io::Error },
     #[error("another node is using {}: {source}", dir.display())]

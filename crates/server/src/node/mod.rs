@@ -12,12 +12,10 @@ mod error;
 mod gauges;
 pub(crate) mod initial_retention;
 mod join;
-mod logging;
 mod open_files;
 mod peers_left;
 mod promotion;
 mod signals;
-mod systemd;
 mod tasks;
 mod token_use;
 
@@ -31,7 +29,6 @@ use ::metrics::histogram;
 use certificates::Certificates;
 pub use error::NodeError;
 pub use join::{JoinError, join};
-pub use logging::start as start_logging;
 pub use peers_left::answering;
 use quartermaster_api::api::offload::Offload;
 use quartermaster_api::api::{self, Context};
@@ -45,10 +42,11 @@ use quartermaster_replica::metrics::{self, Recorder};
 pub use quartermaster_replica::types::Member;
 use quartermaster_replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
 pub use quartermaster_replica::{is_zone, recall_addresses};
+use quartermaster_system::logging;
+pub use quartermaster_system::systemd::notify_ready;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use signals::Signal;
-pub use systemd::notify_ready;
 use tasks::Tasks;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -58,7 +56,6 @@ use crate::http::limits::Limits;
 use crate::http::listener::Listener;
 use crate::http::tls::Tls;
 use crate::http::{ServerState, Serves};
-pub use open_files::raise_limit as raise_open_files_limit;
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -105,7 +102,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     config: &NodeConfig,
     form: Option<impl Future<Output = Result<(), E>>>,
 ) -> Result<(), E> {
-    logging::start(&config.log, config.log_format)?;
+    logging::start(&config.log, config.log_format).map_err(NodeError::Logging)?;
     let _lock = lock(&config.data_dir)?;
     let threads = config.request_threads.unwrap_or_else(request_threads);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -369,7 +366,7 @@ fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<(
 }
 
 fn limits(config: &NodeConfig) -> Limits {
-    let files = open_files::raise_limit();
+    let files = quartermaster_system::open_files::raise_limit();
     let connections = open_files::connections(config.connections, files);
     let connections_per_address = config.connections_per_address.unwrap_or(open_files::share_of_address(connections));
     tracing::info!(open_files = files, connections, connections_per_address, "process limits");

@@ -1,10 +1,6 @@
 //! Manages the limit on open files. A node fails if its databases cannot open a file, so client connections must not
 //! use up all descriptors.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
-/// Maximum limit to request, even if the system allows more.
-const MAX_OPEN_FILES: u64 = 1 << 20;
 /// Descriptors reserved for the two databases (256 each), a third one while a snapshot is received, connections to
 /// peers, and the node's own files.
 const RESERVED: u64 = 896;
@@ -12,18 +8,6 @@ const RESERVED: u64 = 896;
 const MIN_CONNECTIONS: usize = 64;
 /// Minimum default for one address, which may be a proxy or a NAT gateway.
 const MIN_CONNECTIONS_PER_ADDRESS: usize = 1_024;
-
-/// Raises the soft limit, often 1,024, to the hard limit. Returns the resulting limit.
-pub fn raise_limit() -> u64 {
-    let limit = getrlimit(Resource::Nofile);
-    let wanted = limit.maximum.unwrap_or(MAX_OPEN_FILES).min(MAX_OPEN_FILES);
-    if limit.current.is_some_and(|current| current < wanted)
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum })
-    {
-        tracing::warn!(%error, "cannot raise the limit on open files");
-    }
-    getrlimit(Resource::Nofile).current.unwrap_or(MAX_OPEN_FILES)
-}
 
 /// Returns the configured connection limit, lowered if necessary to leave the reserved descriptors free.
 pub(super) fn connections(configured: usize, files: u64) -> usize {

@@ -1,24 +1,16 @@
 //! File system operations for setting up a node. All changes are durable across a power failure.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io;
+use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use quartermaster_replica::durable;
+pub use quartermaster_system::open_files::lock;
 
 use super::SetupError;
 
 /// The only entry of a new file system. It belongs to root and is ignored.
 pub const LOST_AND_FOUND: &str = "lost+found";
-
-/// Locks a file or directory until it is closed. Succeeds without a lock if the file system does not support locks.
-pub fn lock(file: File) -> io::Result<File> {
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(io::Error::other("in use by another command")),
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
-    }
-}
 
 /// Creates a private directory if it is missing, and returns its canonical path.
 pub fn create(dir: &Path) -> Result<PathBuf, SetupError> {

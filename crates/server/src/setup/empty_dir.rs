@@ -47,17 +47,20 @@ impl EmptyDir {
     }
 
     /// Runs `write`, which must write `node.toml` last. While it runs, `note` is stored in the file `marker`, which is
-    /// one of [`NodeFile::BEGUN`].
-    pub fn fill<T, E: From<SetupError>>(
+    /// one of [`NodeFile::BEGUN`]. `convert` maps the errors of that file to the caller's error type.
+    pub fn fill<T, E>(
         self,
         marker: &str,
         note: &str,
+        convert: fn(SetupError) -> E,
         write: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
         let marker = self.dir.join(marker);
-        durable::create(&marker, note.as_bytes(), durable::PRIVATE).map_err(SetupError::file("write", &marker))?;
+        durable::create(&marker, note.as_bytes(), durable::PRIVATE)
+            .map_err(SetupError::file("write", &marker))
+            .map_err(convert)?;
         let written = write()?;
-        remove(&marker)?;
+        remove(&marker).map_err(convert)?;
         Ok(written)
     }
 }

@@ -1,11 +1,11 @@
 //! Validates the names and addresses that an operator gives to a new node.
 
-use quartermaster_client::host_of;
+use quartermaster_common::address;
 use quartermaster_core::domain::name::{check_new_name, is_name};
 use quartermaster_core::domain::state::NEWEST_RULES;
 
 use super::SetupError;
-use crate::{config, node};
+use crate::node;
 
 /// Returns the names for a node's API certificate: `given`, or the host of `api` if that is empty, plus loopback.
 pub fn certificate_hosts(given: Vec<String>, api: &str) -> Result<Vec<String>, SetupError> {
@@ -21,15 +21,9 @@ pub fn with_loopback(mut hosts: Vec<String>) -> Vec<String> {
     hosts
 }
 
-/// Returns the host of an API URL. The URL must have a scheme, because other nodes and clients receive it unchanged.
+/// Returns the host of an API URL.
 pub fn api_host(api: &str) -> Result<String, SetupError> {
-    let invalid = |why: &str| {
-        SetupError::invalid(format!("invalid --api {api}: {why}")).hint("use a URL such as https://10.0.0.11:8089")
-    };
-    if !api.contains("://") {
-        return Err(invalid("not a URL"));
-    }
-    host_of(api).map_err(|error| invalid(&error.to_string()))
+    address::api_host(api).map_err(|message| SetupError::invalid(message).hint(address::API_HINT))
 }
 
 /// Checks the name of a cluster or node that was given with `flag`.
@@ -60,8 +54,5 @@ pub fn check_zone(zone: &str) -> Result<(), SetupError> {
 
 /// Checks that `peer` is a host and a port.
 pub fn check_peer(peer: &str) -> Result<(), SetupError> {
-    if config::is_host_and_port(peer) {
-        return Ok(());
-    }
-    Err(SetupError::invalid(format!("invalid --peer {peer}: expected HOST:PORT")))
+    address::check_peer(peer).map_err(SetupError::Invalid)
 }

@@ -85,7 +85,7 @@ pub fn certify(authority: &ClusterCa, node: u64, hosts: &[String]) -> Result<Nod
 
 /// Validates and hashes a password.
 pub fn hash_password(text: &str) -> Result<Name, SetupError> {
-    password::check(text)?;
+    password::check(text).map_err(password::PasswordError::Length)?;
     Ok(password::hash(text)?.into())
 }
 

@@ -9,19 +9,19 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/core/src/domain", &["codec"]),
     ("crates/core/src/projection", &["domain"]),
     ("crates/core/src/signing", &["domain"]),
-    ("crates/replica/src/identity", &["store"]),
+    ("crates/system/src/identity", &["durable"]),
     ("crates/replica/src/log", &["store", "types"]),
     ("crates/replica/src/metrics", &[]),
     ("crates/replica/src/peers", &["identity", "ignore", "types"]),
     ("crates/replica/src/store", &[]),
     ("crates/replica/src/types", &[]),
-    ("crates/api/src/audit", &["csv"]),
+    ("crates/common/src/audit", &["csv"]),
     ("crates/api/src/auth", &[]),
     ("crates/api/src/backup", &[]),
-    ("crates/api/src/health", &[]),
+    ("crates/common/src/health", &[]),
     ("crates/server/src/config", &[]),
     ("crates/server/src/http", &["config"]),
-    ("crates/server/src/node", &["config", "http", "room"]),
+    ("crates/server/src/node", &["config", "http"]),
 ];
 
 const DIALECTS: [&str; 6] = ["native", "splunk", "elastic", "redis", "immuta", "nuix"];

@@ -33,10 +33,11 @@ const IMPURE: [&str; 22] = [
 const VENDORS: [&str; 6] = ["splunk", "elasticsearch", "elastic", "redis", "immuta", "nuix"];
 
 /// Modules that must not name a vendor.
-const VENDOR_NEUTRAL: [&str; 8] = [
+const VENDOR_NEUTRAL: [&str; 9] = [
     "crates/core/src/codec",
     "crates/core/src/domain",
     "crates/core/src/projection",
+    "crates/system/src",
     "crates/replica/src",
     "crates/api/src/auth",
     "crates/server/src/http",

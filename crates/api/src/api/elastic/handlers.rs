@@ -54,7 +54,7 @@ pub(super) async fn check(call: &mut Call) -> Result<()> {
 }
 
 pub(super) fn common(call: &Call) -> Result<Common> {
-    Ok(params::common(&call.head, call.route.query)?)
+    Ok(params::common(&call.head, call.route.vendor_query)?)
 }
 
 /// Whether a basic license can be started.

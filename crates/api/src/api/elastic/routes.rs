@@ -21,40 +21,38 @@ const fn root(method: &'static str) -> Route {
 const fn put(method: &'static str) -> Route {
     async_route(method, "/_license", WRITE, |call| Box::pin(handlers::put(call)))
         .permission("cluster:admin/xpack/license/put")
-        .query(PUT)
+        .vendor_query(PUT)
 }
 
 const fn nodes_info(path: &'static str) -> Route {
     sync_route("GET", path, READ, nodes::nodes)
         .permission("cluster:monitor/nodes/info")
-        .query(&["flat_settings", "timeout"])
+        .vendor_query(&["flat_settings", "timeout"])
 }
 
 /// Every route.
 pub static ROUTES: [Route; 17] = [
     root("GET"),
     root("HEAD"),
-    sync_route("GET", "/_license", READ, handlers::get).permission("cluster:monitor/xpack/license/get").query(&[
-        "accept_enterprise",
-        "local",
-        "master_timeout",
-    ]),
+    sync_route("GET", "/_license", READ, handlers::get)
+        .permission("cluster:monitor/xpack/license/get")
+        .vendor_query(&["accept_enterprise", "local", "master_timeout"]),
     put("PUT"),
     put("POST"),
     async_route("DELETE", "/_license", WRITE, |call| Box::pin(handlers::delete(call)))
         .permission("cluster:admin/xpack/license/delete")
-        .query(TIMES),
+        .vendor_query(TIMES),
     sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
         .permission("cluster:admin/xpack/license/basic_status"),
     sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
         .permission("cluster:admin/xpack/license/trial_status"),
     async_route("POST", "/_license/start_basic", WRITE, |call| Box::pin(handlers::start_basic(call)))
         .permission("cluster:admin/xpack/license/start_basic")
-        .query(PUT),
+        .vendor_query(PUT),
     async_route("POST", "/_license/start_trial", WRITE, |call| Box::pin(handlers::start_trial(call)))
         .permission("cluster:admin/xpack/license/start_trial")
-        .query(TRIAL),
-    sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").query(&[
+        .vendor_query(TRIAL),
+    sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").vendor_query(&[
         "accept_enterprise",
         "categories",
         "master_timeout",

@@ -8,15 +8,13 @@ mod fast_json;
 mod handlers;
 pub mod journal_view;
 pub mod openapi;
+mod parameters;
 pub mod routes;
 pub mod schema;
 mod times;
 
-pub use handlers::license::term;
-pub use handlers::oidc::{group_link, trust_rule};
-pub use handlers::settings::{default_settings, domain_changes};
+pub use handlers::settings::default_settings;
 use hyper::StatusCode;
-pub use journal_view::seat::rules as seat_rules;
 
 use super::error::ApiError;
 use super::request::Head;

@@ -4,12 +4,12 @@ use quartermaster_core::domain::origin::MAX_REASON_CHARS;
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema as _, ToSchema as _};
 
-use super::handlers::slave::ORDERS;
+use super::parameters::{AT, CONSISTENCY};
 use super::routes::ROUTES;
-use super::schema::{DryRunChanges, DryRunReplay, PeriodPreset, Refusal};
+use super::schema::{DryRunChanges, DryRunReplay, Refusal};
 use crate::api::MAX_IDEMPOTENCY_KEY_BYTES;
 use crate::api::Needs;
-use crate::api::router::{Route, Schema, Shape, one};
+use crate::api::router::{Parameter, ParameterType, Route, Schema, Shape, one};
 
 /// The fields that a dry run adds to its response on request.
 const CHANGES: Shape = one::<DryRunChanges>();
@@ -24,7 +24,7 @@ pub fn document() -> Value {
     let mut schemas = vec![(Refusal::name().into_owned(), Refusal::schema())];
     let mut paths = Map::new();
     for route in ROUTES {
-        let replay = route.query.contains(&"replay").then_some(REPLAY);
+        let replay = route.takes("replay").then_some(REPLAY);
         for shape in [route.docs.request, route.docs.response.or(Some(CHANGES)), replay].into_iter().flatten() {
             if let Shape::One(schema) | Shape::Page(schema) | Shape::OneOrLines(schema) = shape {
                 (schema.collect)(&mut schemas);
@@ -41,6 +41,9 @@ pub fn document() -> Value {
     // The last variant of each is the client's fallback for data from a newer node. No node ever sends it.
     for name in ["Event", "EventTerm", "Term"] {
         components[name]["oneOf"].as_array_mut().map(Vec::pop);
+    }
+    for name in ["Event", "EventTerm", "Refusal", "Term"] {
+        name_variants(&mut components, name);
     }
     let is_word = |schema: &Value| schema["enum"].is_array() || schema["format"].is_string();
     let (words, mut components): (Map<_, _>, Map<_, _>) =
@@ -64,6 +67,32 @@ pub fn document() -> Value {
                 "basic": {"type": "http", "scheme": "basic"},
             },
         },
+    })
+}
+
+/// Moves each variant of the enum `name` into a component of its own, such as `PoolCreatedEvent`. Generators number
+/// anonymous variants, or drop them.
+fn name_variants(components: &mut Map<String, Value>, name: &str) {
+    let mut variants = components[name]["oneOf"].take();
+    for variant in variants.as_array_mut().into_iter().flatten() {
+        let words = variant_name(variant).split('_').map(|word| word[..1].to_uppercase() + &word[1..]);
+        let component = words.collect::<String>() + name;
+        let schema = std::mem::replace(variant, json!({"$ref": format!("#/components/schemas/{component}")}));
+        assert!(!components.contains_key(&component), "two schemas are named {component}");
+        components.insert(component, schema);
+    }
+    components[name]["oneOf"] = variants;
+}
+
+/// Returns a variant's tag. License terms have no tag, and are recognized by their first field.
+fn variant_name(variant: &Value) -> &str {
+    let tag = ["event", "code"].into_iter().find_map(|field| variant["properties"][field]["enum"][0].as_str());
+    tag.unwrap_or_else(|| match variant["required"][0].as_str().expect("a license term has a required field") {
+        "group" => "volume",
+        "limits_of" => "limits",
+        "series" => "issue",
+        "sites" => "program",
+        field => field,
     })
 }
 
@@ -118,13 +147,13 @@ fn operation(route: &Route) -> Value {
 
 fn parameters(route: &Route) -> Vec<Value> {
     let names = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let schema = parameter_schema(route.docs.path_type);
     let mut all: Vec<Value> =
-        names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
-    let query = route.query.iter().copied().chain((route.method == "GET").then_some("consistency"));
-    let query = query.chain(super::as_of::is_supported(route).then_some("at"));
-    all.extend(query.map(|name| {
-        let (says, schema) = of_route(route, name).unwrap_or_else(|| (describe(name), kind(name)));
-        json!({"name": name, "in": "query", "description": says, "schema": schema})
+        names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": schema})).collect();
+    let query = route.query.iter().copied().chain((route.method == "GET").then_some(CONSISTENCY));
+    let query = query.chain(super::as_of::is_supported(route).then_some(AT));
+    all.extend(query.map(|Parameter { name, kind, description }| {
+        json!({"name": name, "in": "query", "description": description, "schema": parameter_schema(kind)})
     }));
     if !route.reads() {
         let says = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
@@ -158,104 +187,18 @@ fn parameters(route: &Route) -> Vec<Value> {
     all
 }
 
-/// Returns the description and schema of a parameter whose meaning is specific to this route.
-fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
-    let (text, word) = (json!({"type": "string"}), |word| json!({"type": "string", "enum": [word]}));
-    Some(match (route.docs.id, name) {
-        ("listPools", "sort") => {
-            ("Return the pools that have used the largest share of their quota, up to `limit`.", word("fullest"))
+fn parameter_schema(kind: ParameterType) -> Value {
+    match kind {
+        ParameterType::Text => json!({"type": "string"}),
+        ParameterType::Repeated => json!({"type": "array", "items": {"type": "string"}}),
+        ParameterType::Integer => json!({"type": "integer", "format": "int64", "minimum": 0}),
+        ParameterType::Boolean => json!({"type": "boolean"}),
+        ParameterType::Date => json!({"type": "string", "format": "date"}),
+        ParameterType::OneOf(words) => json!({"type": "string", "enum": words}),
+        ParameterType::SortBy(fields) => {
+            let words: Vec<_> = fields().into_iter().flat_map(|name| [name.to_owned(), format!("-{name}")]).collect();
+            json!({"type": "string", "enum": words})
         }
-        ("listMessages", "sort") => {
-            ("Return the most severe messages, up to `limit`, along with the total count.", word("severity"))
-        }
-        ("listJournal", "from") => {
-            ("The earliest date or time, such as 2026-11-30T23:59. The time zone defaults to the cluster's.", text)
-        }
-        ("listJournal", "to") => ("The latest date or time, inclusive.", text),
-        ("listJournal", "object") => {
-            ("Return only records about the pool, license, slave, user or seat type with this name.", text)
-        }
-        ("listJournal", "brief") => {
-            ("Allow the server to omit the events of large records.", json!({"type": "boolean"}))
-        }
-        ("listJournal", "audit") => ("Omit usage reports and other bulk records.", json!({"type": "boolean"})),
-        ("listSlaves", "sort") => {
-            let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
-            (
-                "Sort by this field and return up to `limit` slaves, along with the total count. Prefix the field \
-                 with `-` to reverse the order.",
-                json!({"type": "string", "enum": orders}),
-            )
-        }
-        ("listSlaves", "name") => ("Return only slaves with this GUID or label. Can be repeated.", text),
-        ("listJournal", "search") => {
-            ("Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.", text)
-        }
-        ("usageDays" | "usageTop" | "usageTotals" | "usageChanges", "pool") => {
-            ("Return only this pool's usage, which can be grouped by slave or sourcetype.", text)
-        }
-        ("usageTop", "day") => ("The license day. Defaults to today.", kind("from")),
-        ("usageChanges", "day") => ("The license day. Defaults to yesterday.", kind("from")),
-        _ => return None,
-    })
-}
-
-fn describe(name: &str) -> &'static str {
-    match name {
-        "at" => {
-            "Read the state as of this record number, time or date. See the Quartermaster-At-Record and \
-             Quartermaster-At-Time response headers."
-        }
-        "explain" => {
-            "Include an explanation: the rule that applied, the values it used, the state at the time, and \
-            what would have allowed the request to succeed."
-        }
-        "plain" => "Use human-readable text, with object names, rounded volumes and local times.",
-        "limit" => "The maximum number of items. Use 0 to stream all items.",
-        "after" => "Pagination cursor. Pass the previous page's `next`.",
-        "all" => "Stream all items.",
-        "consistency" => {
-            "Either `linearizable` (the default) or `stale`. A stale read returns this node's local state and reports \
-             its age in the Quartermaster-Age-Ms header."
-        }
-        "slaves_after" => "Pagination cursor for `slaves_used_bytes`. Pass the previous response's `slaves_next`.",
-        "search" => "Return only items whose name or label contains this text, ignoring case.",
-        "nonce" => {
-            "A hexadecimal string to include in the proof. Use a random value to ensure that the proof is fresh."
-        }
-        "before" => "Return only records before this sequence number.",
-        "wait_ms" => "How long to wait for the next record, in milliseconds (at most 30000).",
-        "from" => "The first license day to include, such as 2026-11-22.",
-        "replay" => {
-            "In a dry run, evaluate the change against this many days of past usage, such as 30d. The result is \
-             returned in the `replay` field (see DryRunReplay)."
-        }
-        "period" => "A period relative to today, instead of `from` and `to`.",
-        "cost" => "A total cost such as 1200.50, to split among the pools or, with `type`, among the users and groups.",
-        "within" => "List the licenses that expire within this many days. Defaults to 90.",
-        "format" => "The format of the response. Defaults to `json`.",
-        "instead_of" => "In a replay, exclude the installed license with this id.",
-        "person" => "List only this user's refusals. Can be repeated.",
-        "anonymous" => "Count refusals without naming any users.",
-        "short_excerpt" => "End the journal excerpt at the point where the period's last day became final.",
-        "to" => "The last license day to include.",
-        "by" => "The dimension to group by: pool, stack, slave, sourcetype, host, source or index.",
-        _ => "Return only items that match this value.",
-    }
-}
-
-fn kind(name: &str) -> Value {
-    match name {
-        "limit" | "wait_ms" | "seq" | "before" | "within" => json!({"type": "integer", "minimum": 0}),
-        "all" | "explain" | "plain" => json!({"type": "boolean"}),
-        "series" => json!({"type": "string", "enum": ["true", "false"]}),
-        "anonymous" | "short_excerpt" => json!({"type": "boolean"}),
-        "consistency" => json!({"type": "string", "enum": ["linearizable", "stale"]}),
-        "by" => json!({"type": "string", "enum": ["pool", "stack", "slave", "sourcetype", "host", "source", "index"]}),
-        "period" => json!({"type": "string", "enum": PeriodPreset::WORDS}),
-        "format" => json!({"type": "string", "enum": ["json", "csv"]}),
-        "from" | "to" => json!({"type": "string", "format": "date"}),
-        _ => json!({"type": "string"}),
     }
 }
 
@@ -299,7 +242,7 @@ fn responses(route: &Route) -> Value {
         Some(shape) => {
             let good = |says: &str| {
                 let mut response = json!({"description": says, "content": content(shape)});
-                if route.query.contains(&"format") {
+                if route.takes("format") {
                     response["content"]["text/csv"] = json!({"schema": {"type": "string"}});
                 }
                 if route.is_versioned {
@@ -316,7 +259,7 @@ fn responses(route: &Route) -> Value {
         None => {
             let mut changes =
                 json!({"description": "The result of a dry run with changes=true.", "content": content(CHANGES)});
-            if route.query.contains(&"replay") {
+            if route.takes("replay") {
                 let either = [CHANGES, REPLAY].map(|shape| content(shape)["application/json"]["schema"].take());
                 changes["description"] = json!("The result of a dry run with changes=true or replay.");
                 changes["content"]["application/json"]["schema"] = json!({"anyOf": either});
@@ -382,6 +325,19 @@ mod tests {
         for reference in text.split("#/components/schemas/").skip(1) {
             let name = reference.split('"').next().expect("is quoted");
             assert!(document["components"]["schemas"].get(name).is_some(), "{name} is not there");
+        }
+    }
+
+    #[test]
+    fn every_variant_with_fields_has_a_name() {
+        let document = document();
+        let schemas = document["components"]["schemas"].as_object().expect("has schemas");
+        for (name, schema) in schemas {
+            let mut variants = schema["anyOf"].as_array().into_iter().flatten();
+            assert!(variants.all(|variant| variant["properties"].is_null()), "{name}");
+        }
+        for name in ["PoolCreatedEvent", "NoSeatLeftRefusal", "VolumeTerm", "ProgramEventTerm"] {
+            assert!(schemas.contains_key(name), "{name}");
         }
     }
 

@@ -10,6 +10,7 @@ use super::handlers::{
     openapi, pool, renewal, seat, seat_binding, seat_proof, session, settings, slave, source, source_feature,
     statement, usage, user_group,
 };
+use super::parameters::*;
 use super::schema;
 use crate::api::Needs;
 use crate::api::router::{Route, Router, Shape, async_route, one, one_or_lines, page, sync_route};
@@ -55,7 +56,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
         .operation("listUsers", "List users")
         .response(page::<schema::User>())
-        .query(&["limit", "after", "all", "search"]),
+        .query(&[LIMIT, AFTER, ALL, SEARCH]),
     async_route("POST", "/api/v1/users", MANAGE_USERS, |call| Box::pin(account::create_user(call)))
         .operation("createUser", "Create a user")
         .request(one::<schema::NewUser>())
@@ -100,7 +101,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
         .operation("listUserGroups", "List user groups, omitting their member lists")
         .response(page::<schema::UserGroup>())
-        .query(&["limit", "after", "all", "search"]),
+        .query(&[LIMIT, AFTER, ALL, SEARCH]),
     sync_route("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
         .operation("getUserGroup", "Show a user group")
         .versioned()
@@ -138,7 +139,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/roles", VIEW, account::list_roles)
         .operation("listRoles", "List roles")
         .response(page::<schema::Role>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/roles/{name}", VIEW, account::get_role)
         .operation("getRole", "Show a role")
         .versioned()
@@ -154,18 +155,19 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
         .operation("listTokens", "List your own tokens, or all tokens if you have the manage_users right")
         .response(page::<schema::Token>())
-        .query(&["limit", "after", "all", "user", "search"]),
+        .query(&[LIMIT, AFTER, ALL, filter("user"), SEARCH]),
     async_route("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
         .operation("createToken", "Create an API token; the secret is returned only once")
         .request(one::<schema::NewToken>())
         .response(one::<schema::TokenAnswer>())
         .statuses(CREATED),
     async_route("DELETE", "/api/v1/tokens/{id}", AUTHENTICATED, |call| Box::pin(account::delete_token(call)))
+        .integer_id()
         .operation("deleteToken", "Revoke a token"),
     sync_route("GET", "/api/v1/keys", VIEW, license::list_keys)
         .operation("listKeys", "List trusted issuer keys")
         .response(page::<schema::Key>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     async_route("POST", "/api/v1/keys", MANAGE_TRUST, |call| Box::pin(license::trust_key(call)))
         .operation("trustKey", "Trust an issuer's public key")
         .request(one::<schema::NewKey>())
@@ -179,10 +181,10 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/licenses", VIEW, license::list_licenses)
         .operation("listLicenses", "List installed licenses")
         .response(page::<schema::License>())
-        .query(&["limit", "after", "all", "stack", "state", "search"]),
+        .query(&[LIMIT, AFTER, ALL, filter("stack"), filter("state"), SEARCH]),
     async_route("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .operation("installLicense", "Install a license, or only validate it with dry_run=true")
-        .query(&["replay", "instead_of"])
+        .query(&[REPLAY, INSTEAD_OF])
         .request(Shape::License)
         .response(one::<schema::License>())
         .statuses(CREATED),
@@ -191,13 +193,13 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::License>()),
     async_route("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
         .operation("removeLicense", "Remove a license")
-        .query(&["replay"]),
+        .query(&[REPLAY]),
     async_route("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
         .operation(
             "revokeLicense",
             "Revoke a license permanently, even if it is not installed; series=true revokes all its revisions",
         )
-        .query(&["series", "replay"]),
+        .query(&[SERIES, REPLAY]),
     sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
@@ -218,7 +220,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/stacks", VIEW, license::list_stacks)
         .operation("listStacks", "List stacks")
         .response(page::<schema::Stack>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/stacks/{id}", VIEW, license::get_stack)
         .operation("getStack", "Show a stack")
         .response(one::<schema::Stack>()),
@@ -226,10 +228,10 @@ pub static ROUTES: &[Route] = &[
         .operation("listPools", "List pools")
         .for_owners()
         .response(page::<schema::Pool>())
-        .query(&["limit", "after", "all", "stack", "search", "sort"]),
+        .query(&[LIMIT, AFTER, ALL, filter("stack"), SEARCH, POOL_SORT]),
     async_route("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
         .operation("createPool", "Create a pool")
-        .query(&["replay"])
+        .query(&[REPLAY])
         .request(one::<schema::NewPool>())
         .response(one::<schema::Pool>())
         .statuses(CREATED),
@@ -238,22 +240,22 @@ pub static ROUTES: &[Route] = &[
         .for_owners()
         .versioned()
         .response(one::<schema::Pool>())
-        .query(&["slaves_after"])
+        .query(&[SLAVES_AFTER])
         .quick(),
     async_route("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
         .operation("editPool", "Change a pool; omitted fields are unchanged")
         .versioned()
-        .query(&["replay"])
+        .query(&[REPLAY])
         .request(one::<schema::PoolChanges>())
         .response(one::<schema::Pool>())
         .quick(),
     async_route("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
         .operation("deletePool", "Delete a pool")
         .versioned()
-        .query(&["replay"]),
+        .query(&[REPLAY]),
     async_route("POST", "/api/v1/pools/{name}/slaves", EDIT_POOLS, |call| Box::pin(pool::move_slaves(call)))
         .operation("moveSlaves", "Move slaves into a pool, removing them from their current pools")
-        .query(&["replay"])
+        .query(&[REPLAY])
         .request(one::<schema::MovedSlaves>())
         .response(one::<schema::Pool>()),
     async_route("PUT", "/api/v1/pools/{name}/opening", EDIT_POOLS, |call| Box::pin(gate::open(call)))
@@ -265,7 +267,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/agents", VIEW, agent::list)
         .operation("listAgents", "List the agents that have counters or a gate")
         .response(page::<schema::Agent>())
-        .query(&["limit", "after", "all", "search"]),
+        .query(&[LIMIT, AFTER, ALL, SEARCH]),
     async_route("POST", "/api/v1/agents", REPORT_USAGE, |call| Box::pin(agent::check_in(call)))
         .operation("checkInAgent", "Report an agent's problems and the gates that it enforces")
         .request(one::<schema::AgentCheckIn>()),
@@ -275,7 +277,7 @@ pub static ROUTES: &[Route] = &[
         .operation("listSlaves", "List slaves")
         .for_owners()
         .response(page::<schema::Slave>())
-        .query(&["limit", "after", "all", "pool", "state", "search", "name", "sort"]),
+        .query(&[LIMIT, AFTER, ALL, filter("pool"), filter("state"), SEARCH, SLAVE_NAMES, SLAVE_SORT]),
     sync_route("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
         .for_owners()
@@ -293,7 +295,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/sources", VIEW, source::list)
         .operation("listSources", "List the other license servers that agents monitor")
         .response(page::<schema::Source>())
-        .query(&["limit", "after", "all", "search"]),
+        .query(&[LIMIT, AFTER, ALL, SEARCH]),
     sync_route("GET", "/api/v1/sources/{name}", VIEW, source::get)
         .operation("getSource", "Show a source with its licenses and meters")
         .response(one::<schema::Source>()),
@@ -305,27 +307,27 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
         .operation("sourceDays", "Show the daily values of a source's meters")
         .response(page::<schema::SourceDay>())
-        .query(&["from", "to", "meter"]),
+        .query(&[FROM, TO, filter("meter")]),
     sync_route("GET", "/api/v1/source-features", VIEW, source_feature::features)
         .operation("listSourceFeatures", "List the features of FlexNet, RLM and similar sources, the fullest first")
         .response(page::<schema::SourceFeature>())
-        .query(&["limit", "after", "all", "source", "feature", "search"]),
+        .query(&[LIMIT, AFTER, ALL, filter("source"), filter("feature"), SEARCH]),
     sync_route("GET", "/api/v1/source-holders", VIEW, source_feature::holders)
         .operation("listSourceHolders", "List the checkouts, reservations and queued requests of those features")
         .response(page::<schema::SourceHolder>())
-        .query(&["limit", "after", "all", "source", "feature", "search"]),
+        .query(&[LIMIT, AFTER, ALL, filter("source"), filter("feature"), SEARCH]),
     sync_route("GET", "/api/v1/source-licenses", VIEW, source::licenses)
         .operation("listSourceLicenses", "List the licenses of all sources, deduplicated, with their usage")
         .response(page::<schema::WatchedLicense>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .operation("listMessages", "List active messages")
         .response(page::<schema::Message>())
-        .query(&["limit", "after", "all", "category", "severity", "sort", "plain"]),
+        .query(&[LIMIT, AFTER, ALL, filter("category"), filter("severity"), MESSAGE_SORT, PLAIN]),
     sync_route("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
         .operation("getMessage", "Show a message")
         .response(one::<schema::Message>())
-        .query(&["plain"]),
+        .query(&[PLAIN]),
     async_route("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
         .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)")
         .request(one_or_lines::<schema::UsageRequest>())
@@ -341,17 +343,17 @@ pub static ROUTES: &[Route] = &[
         .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
         .for_owners()
         .response(one::<schema::UsageHistory>())
-        .query(&["from", "to", "by", "limit", "name", "pool"]),
+        .query(&[FROM, TO, BY, LIMIT, filter("name"), USAGE_POOL]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
         .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
         .for_owners()
         .response(one::<schema::UsageTop>())
-        .query(&["by", "day", "limit", "pool"]),
+        .query(&[BY, DAY_OR_TODAY, LIMIT, USAGE_POOL]),
     sync_route("GET", "/api/v1/usage/totals", VIEW, history::totals)
         .operation("usageTotals", "Show a period's top consumers with their total and share")
         .for_owners()
         .response(one::<schema::UsageTotals>())
-        .query(&["from", "to", "by", "limit", "pool"]),
+        .query(&[FROM, TO, BY, LIMIT, USAGE_POOL]),
     sync_route("GET", "/api/v1/usage/hours", VIEW, history::hours)
         .operation("usageHours", "Show the last 48 hours of usage by stack")
         .response(one::<schema::UsageHours>()),
@@ -359,7 +361,7 @@ pub static ROUTES: &[Route] = &[
         .operation("usageChanges", "Show the largest changes in a day's usage compared with a week earlier")
         .for_owners()
         .response(one::<schema::UsageChanges>())
-        .query(&["by", "day", "limit", "pool"]),
+        .query(&[BY, DAY_OR_YESTERDAY, LIMIT, USAGE_POOL]),
     sync_route("GET", "/api/v1/attention", VIEW, attention::get)
         .operation(
             "getAttention",
@@ -372,15 +374,15 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/statement", VIEW, statement::get)
         .operation("getStatement", "Show a period's volume by pool and seat time by user and group, and split a cost")
         .response(one::<schema::Statement>())
-        .query(&["period", "from", "to", "cost", "stack", "type", "format"]),
+        .query(&[PERIOD, FROM, TO, COST, filter("stack"), filter("type"), FORMAT]),
     sync_route("GET", "/api/v1/renewals", VIEW, renewal::get)
         .operation("getRenewals", "Show the licenses that expire soon, and the demand for seats and volume")
         .response(one::<schema::Renewals>())
-        .query(&["within", "period", "from", "to", "format"]),
+        .query(&[WITHIN, PERIOD, FROM, TO, FORMAT]),
     sync_route("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
         .operation("listSeatTypes", "List seat types with their licensed, held, reserved, borrowed and queued counts")
         .response(page::<schema::SeatType>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
         .operation("getSeatType", "Show a seat type with its rules and reservations")
         .versioned()
@@ -409,15 +411,15 @@ pub static ROUTES: &[Route] = &[
             "List a seat type's queue in order; users without the view right see only their own entries",
         )
         .response(page::<schema::Seat>())
-        .query(&["limit", "after", "all"]),
+        .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
         .operation("seatDays", "Show a seat type's daily usage, peaks and denials")
         .response(page::<schema::SeatDay>())
-        .query(&["from", "to"]),
+        .query(&[FROM, TO]),
     sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
         .operation("listSessions", "List sessions and queue entries; users without the view right see only their own")
         .response(page::<schema::Seat>())
-        .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
+        .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), filter("state"), SEARCH]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
         .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued")
         .for_lapsed()
@@ -427,15 +429,18 @@ pub static ROUTES: &[Route] = &[
         .long()
         .statuses(&[StatusCode::CREATED, StatusCode::ACCEPTED]),
     sync_route("GET", "/api/v1/sessions/{id}", AUTHENTICATED, session::get)
+        .integer_id()
         .operation("getSession", "Show a session or a queue entry")
         .for_lapsed()
         .response(one::<schema::Seat>())
         .quick(),
     async_route("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
+        .integer_id()
         .operation("returnSession", "Return your seat, or leave the queue")
         .for_lapsed()
         .quick(),
     async_route("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
+        .integer_id()
         .operation("beatSession", "Renew your session, or renew your queue entry and wait for a seat")
         .for_lapsed()
         .request(one::<schema::BeatRequest>())
@@ -443,24 +448,28 @@ pub static ROUTES: &[Route] = &[
         .quick()
         .long(),
     async_route("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
+        .integer_id()
         .operation("claimSession", "Replace your session's token with a new one")
         .for_lapsed()
         .response(one::<schema::SeatAnswer>())
         .quick()
         .statuses(CREATED),
     async_route("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
+        .integer_id()
         .operation("borrowSession", "Borrow your seat for offline use until a fixed time, and get a signed proof")
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
     sync_route("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
         .for_lapsed()
+        .integer_id()
         .operation(
             "proveSession",
             "Get a seat proof, which a vendor's program uses to verify that your seat is licensed",
         )
         .response(one::<schema::SeatProof>())
-        .query(&["nonce"]),
+        .query(&[NONCE]),
     async_route("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
+        .integer_id()
         .operation("releaseSession", "Release another user's seat or queue entry")
         .request(one::<schema::ReleaseRequest>()),
     sync_route("GET", "/api/v1/settings", VIEW, settings::get)
@@ -483,7 +492,7 @@ pub static ROUTES: &[Route] = &[
     async_route("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
         .operation("trueUpReport", "Download a signed report of entitlements and usage for a period")
         .response(Shape::Archive)
-        .query(&["from", "to", "person", "anonymous", "short_excerpt"])
+        .query(&[FROM, TO, PERSON, ANONYMOUS, SHORT_EXCERPT])
         .long(),
     async_route("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
         .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text rights")
@@ -503,19 +512,23 @@ pub static ROUTES: &[Route] = &[
     async_route("DELETE", "/api/v1/cluster/tickets/{node}", MANAGE_CLUSTER, |call| {
         Box::pin(cluster::revoke_ticket(call))
     })
+    .integer_id()
     .operation("revokeTicket", "Revoke an unused ticket"),
     async_route("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| {
         Box::pin(cluster::promote(call))
     })
+    .integer_id()
     .operation("promote", "Promote a caught-up learner to a voter")
     .response(one::<schema::Cluster>()),
     async_route("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
+        .integer_id()
         .operation("updateMember", "Change a member's addresses; omitted fields are unchanged")
         .request(one::<schema::MemberAddresses>())
         .response(one::<schema::Cluster>()),
     async_route("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| {
         Box::pin(cluster::remove_member(call))
     })
+    .integer_id()
     .operation("removeMember", "Remove a member permanently; its id is never used again"),
     async_route("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
         .operation("transferLeader", "Transfer leadership to a voter")
@@ -537,8 +550,20 @@ pub static ROUTES: &[Route] = &[
         )
         .response(one::<schema::JournalPage>())
         .query(&[
-            "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
-            "audit", "brief", "search",
+            AFTER_NUMBER,
+            BEFORE,
+            LIMIT,
+            filter("kind"),
+            filter("actor"),
+            filter("outcome"),
+            WAIT_MS,
+            filter("cluster"),
+            FROM_TIME,
+            TO_TIME,
+            OBJECT,
+            AUDIT,
+            BRIEF,
+            RECORD_SEARCH,
         ])
         .long(),
     sync_route("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)
@@ -547,21 +572,22 @@ pub static ROUTES: &[Route] = &[
     async_route("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
         .operation("journalChain", "Recompute the audit chain up to a given record, to compare with a signed position")
         .response(one::<schema::JournalChain>())
-        .query(&["seq"])
+        .query(&[SEQ])
         .long(),
     async_route("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
         .operation("journalDigest", "Show the journal's digest as of a given record")
         .response(one::<schema::Digest>())
-        .query(&["seq"]),
+        .query(&[SEQ]),
     async_route("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
         .operation("verifyChecksums", "Verify the checksums of the next batch of this node's files")
         .response(one::<schema::Checksums>())
-        .query(&["after"])
+        .query(&[AFTER_NUMBER])
         .long(),
     async_route("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
+        .integer_id()
         .operation("getRecord", "Show a journal record")
         .response(one::<schema::JournalRecord>())
-        .query(&["explain", "plain"])
+        .query(&[EXPLAIN, PLAIN])
         .long(),
     sync_route("GET", "/api/v1/openapi.json", AUTHENTICATED, openapi)
         .operation("openapi", "Get this OpenAPI document")

@@ -27,7 +27,7 @@ const fn get(path: &'static str) -> Route {
 const fn put(path: &'static str) -> Route {
     async_route("PUT", path, Needs::Right(Right::InstallLicenses), |call| Box::pin(handlers::put(call)))
         .permission("install_new_license")
-        .query(&["dry_run"])
+        .vendor_query(&["dry_run"])
 }
 
 /// Every route. The documentation's request lines say `/license`, its tables `/v1/license`.

@@ -5,7 +5,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use quartermaster_replica::metrics::RAFT_VOTERS;
 use quartermaster_types::text;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, Method, StatusCode};
@@ -106,7 +105,7 @@ impl Kubernetes {
     pub(super) async fn voters(&self, pod: &Pod) -> Option<u64> {
         let url = format!("http://{}/metrics", SocketAddr::new(pod.address?, METRICS_PORT));
         let metrics = self.http.get(url).send().await.ok()?.text().await.ok()?;
-        metrics.lines().find_map(|line| line.strip_prefix(RAFT_VOTERS)?.strip_prefix(' ')?.parse().ok())
+        metrics.lines().find_map(|line| line.strip_prefix("quartermaster_raft_voters")?.strip_prefix(' ')?.parse().ok())
     }
 
     fn set_path(&self, name: &str) -> String {

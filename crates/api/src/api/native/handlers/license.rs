@@ -1,10 +1,11 @@
 //! Handlers for issuer keys, licenses, groups and stacks.
 
 use hyper::StatusCode;
+use quartermaster_common::convert::term;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::stack::Stack;
-use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus, Term};
+use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
@@ -141,53 +142,6 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
         expires: license.expires.unless_never(),
         installed: installed.then(|| license.installed.into()),
         terms: license.terms.iter().map(term).collect(),
-    }
-}
-
-/// Converts a license term to its API form.
-pub fn term(term: &Term) -> schema::Term {
-    match term {
-        Term::Meter(meter) => schema::Term::Volume {
-            group: meter.group.to_string(),
-            stack: meter.stack.to_string(),
-            quota_bytes: meter.quota_bytes,
-            max_violations: meter.max_violations,
-            window_days: meter.window_days,
-            features: name_list(&meter.features),
-            sourcetypes: name_list(&meter.sourcetypes),
-        },
-        Term::Accounts(grant) => schema::Term::Accounts {
-            accounts: grant.seats,
-            soft_accounts: grant.soft_seats,
-            hard_expiration: grant.hard_expiration,
-            hard_delete: grant.hard_delete,
-            notice: grant.notice.to_string(),
-            notice_on_expire: grant.notice_on_expire.to_string(),
-        },
-        Term::SeatLimits(limits) => schema::Term::Limits {
-            limits_of: limits.seat_type.to_string(),
-            users: limits.users,
-            legal_holds: limits.holds,
-        },
-        Term::Seats(grant) => schema::Term::Seats {
-            seats: grant.seat_type.to_string(),
-            description: grant.description.to_string(),
-            count: grant.count,
-            workers: grant.workers,
-            can_choose_workers: grant.can_choose_workers,
-            audited: grant.audited,
-            audit_threshold_bytes: grant.audit_threshold_bytes,
-        },
-        Term::Level(level) => schema::Term::Level { level: level.level.to_string(), limit: level.limit },
-        Term::Features(features) => schema::Term::Features { features: name_list(features) },
-        Term::Cluster(cluster) => schema::Term::Cluster { cluster: cluster.to_string() },
-        Term::Issue(issue) => schema::Term::Issue { series: issue.series.to_string(), number: issue.number },
-        Term::Program(terms) => schema::Term::Program {
-            sites: terms.sites.iter().map(|site| hex(site)).collect(),
-            releases_until: terms.releases_until.unless_never(),
-            grace_ms: terms.grace_ms,
-            borrow_ms: terms.borrow_ms,
-        },
     }
 }
 

@@ -1,7 +1,8 @@
 //! Handlers for OpenID Connect: a job's login, trust rules, group links, and the state of this node's providers.
 
 use hyper::StatusCode;
-use quartermaster_core::domain::account::oidc::{GroupLink, OidcCommand, TrustRule};
+use quartermaster_common::convert::{group_link, trust_rule};
+use quartermaster_core::domain::account::oidc::{OidcCommand, TrustRule};
 use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
@@ -36,19 +37,6 @@ pub(in crate::api::native) async fn login(call: &mut Call) -> Result {
         SignInError::Unavailable { provider, .. } => Ok(errors::provider_unavailable(&provider)),
         SignInError::Api(error) => Err(error),
     }
-}
-
-/// Converts a trust rule from its API form.
-#[must_use]
-pub fn trust_rule(rule: &schema::TrustRule) -> TrustRule {
-    let claims = rule.claims.iter().map(|(name, value)| (Name::from(name), Name::from(value))).collect();
-    TrustRule { provider: Name::from(&rule.provider), claims }
-}
-
-/// Converts a group link from its API form.
-#[must_use]
-pub fn group_link(link: &schema::GroupLink) -> GroupLink {
-    GroupLink { provider: Name::from(&link.provider), group: Name::from(&link.group) }
 }
 
 async fn submit(call: &mut Call, command: OidcCommand, body: &[u8]) -> Result<Reply> {

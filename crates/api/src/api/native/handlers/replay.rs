@@ -41,7 +41,7 @@ pub(super) fn days(call: &Call) -> Result<Option<u32>> {
     }
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
     // `replay` does not imply a dry run, because a 0.1 node would ignore it and apply the change.
-    if !call.head.dry_run || !call.route.query.contains(&REPLAY) {
+    if !call.head.dry_run || !call.route.takes(REPLAY) {
         return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
     }
     call.caller().must(Right::View)?;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quartermaster_common::convert::domain_changes;
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
-use quartermaster_core::domain::cluster::settings::{ChangeSettings, Settings};
+use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
@@ -67,24 +68,6 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         settings.day_ends = None;
     }
     Ok(response(&settings))
-}
-
-/// Converts a request to the arguments of its command.
-#[must_use]
-pub fn domain_changes(request: &schema::SettingsChanges) -> (ChangeSettings, ChangeSchedule) {
-    let schedule = ChangeSchedule { every_ms: request.backup_every_ms, keep: request.backup_keep };
-    let settings = ChangeSettings {
-        zone: request.zone.as_deref().map(Into::into),
-        retention_days: request.retention_days,
-        retention_bytes: request.retention_bytes,
-        report_interval_ms: request.report_interval_ms,
-        silent_after_ms: request.silent_after_ms,
-        squash_threshold: request.squash_threshold,
-        lockout_failures: request.lockout_failures,
-        lockout_ms: request.lockout_ms,
-        session_ms: request.session_ms,
-    };
-    (settings, schedule)
 }
 
 fn response(settings: &schema::Settings) -> Response {

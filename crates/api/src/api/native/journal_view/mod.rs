@@ -9,11 +9,12 @@ mod job;
 pub(super) mod oidc;
 pub(super) mod seat;
 
+pub(super) use quartermaster_common::convert::name_list;
 use quartermaster_core::domain::account::user::{Credential, TokenKind};
 use quartermaster_core::domain::cluster::backup::Backup;
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::name::{Name, Set, hex};
+use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::origin::{Origin, RefusedRequest};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::record::{Outcome, Record, Stored};
@@ -113,11 +114,6 @@ pub(super) const fn algorithm(algorithm: Algorithm) -> KeyAlgorithm {
         Algorithm::Ed25519 => KeyAlgorithm::Ed25519,
         Algorithm::Rsa2048 => KeyAlgorithm::Rsa2048,
     }
-}
-
-/// A set of names as a list.
-pub(super) fn name_list(names: &Set<quartermaster_core::domain::name::Name>) -> Vec<String> {
-    names.iter().map(ToString::to_string).collect()
 }
 
 pub(super) const fn token_kind(kind: TokenKind) -> schema::TokenKind {

@@ -3,12 +3,11 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use quartermaster_core::domain::name::Set;
+pub(crate) use quartermaster_common::convert::seat_rules as rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
-use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 
-use crate::api::native::schema::{self, Event};
+use crate::api::native::schema::Event;
 
 pub(super) fn event(event: SeatEvent) -> Event {
     match event {
@@ -72,21 +71,5 @@ pub(super) fn event(event: SeatEvent) -> Event {
             reservations: reservations.into_iter().map(String::from).collect(),
         },
         SeatEvent::CountExpired { seat_type } => Event::SeatCountExpired { r#type: seat_type.into() },
-    }
-}
-
-/// Converts a seat type's rules to their API form.
-pub fn rules(rules: &SeatRules) -> schema::SeatRules {
-    let names = |names: &Set<Principal>| names.iter().map(ToString::to_string).collect();
-    schema::SeatRules {
-        allow: rules.allow.as_ref().map(names),
-        deny: names(&rules.deny),
-        per_user: rules.per_user,
-        per_address: rules.per_address,
-        priorities: rules.priorities.iter().map(|(principal, priority)| (principal.to_string(), *priority)).collect(),
-        lease_ms: rules.lease_ms,
-        place_ms: rules.place_ms,
-        borrow_seats: rules.borrow_seats,
-        borrow_ms: rules.borrow_ms,
     }
 }

@@ -7,106 +7,106 @@ use utoipa::ToSchema;
 
 use super::InternedText;
 
-/// One report, or many.
+/// A batch of usage reports.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reports {
-    /// In order.
+    /// The reports, which are applied in this order.
     pub reports: Vec<Report>,
 }
 
-/// What `POST /usage` takes: one report, or `{"reports":[…]}`.
+/// The body of `POST /usage`: a single report, or a batch in the form `{"reports":[…]}`.
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]
 #[schema(example = json!({"slave": "8C1A…", "sequence": 17, "rows": [{"bytes": 123, "sourcetype": "syslog"}]}))]
 pub enum UsageRequest {
-    /// One.
+    /// A single report.
     One(Report),
-    /// Many.
+    /// A batch of reports.
     Many(Reports),
 }
 
-/// One usage report. A sequence or a report id is required.
+/// A usage report. It must have a `sequence` or a `report_id`, so that a retry is not counted twice.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Report {
-    /// Who reports.
+    /// The GUID of the slave that the usage belongs to.
     #[schema(value_type = String)]
     pub slave: InternedText,
-    /// Counts up within the epoch.
+    /// The report's sequence number, which increases with each report of an epoch.
     pub sequence: Option<u64>,
-    /// The slave's epoch: a new one when it lost its spool.
+    /// Identifies a series of sequence numbers. A slave starts a new epoch if it loses track of its last number.
     #[schema(value_type = Option<String>)]
     pub epoch: Option<InternedText>,
-    /// The slave's own name for the report.
+    /// A unique id that the slave has chosen for the report.
     #[schema(value_type = Option<String>)]
     pub report_id: Option<InternedText>,
-    /// The pool that it would like to be in.
+    /// The pool that the slave asks to be counted in.
     #[schema(value_type = Option<String>)]
     pub pool: Option<InternedText>,
-    /// When the bytes were indexed, RFC 3339; absent means now.
+    /// The time of the usage, in RFC 3339 format. Defaults to the current time.
     pub time: Option<String>,
-    /// What was indexed.
+    /// The volume used, broken down by sourcetype, host, source and index.
     #[serde(default)]
     pub rows: Vec<Row>,
-    /// Gauges.
+    /// Current gauge values by name, such as `{"ram_shards": 3}`.
     pub levels: Option<BTreeMap<String, u64>>,
 }
 
-/// Some bytes.
+/// The volume used for one combination of sourcetype, host, source and index.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Row {
-    /// How many.
+    /// The number of bytes.
     pub bytes: u64,
-    /// Of which sourcetype.
+    /// The type of the data, such as `syslog`.
     #[schema(value_type = Option<String>)]
     pub sourcetype: Option<InternedText>,
-    /// From which host.
+    /// The host that produced the data.
     #[schema(value_type = Option<String>)]
     pub host: Option<InternedText>,
-    /// From which source.
+    /// The file or input that the data was read from.
     #[schema(value_type = Option<String>)]
     pub source: Option<InternedText>,
-    /// Into which index.
+    /// The index that the data was written to.
     #[schema(value_type = Option<String>)]
     pub index: Option<InternedText>,
 }
 
-/// What became of a request with reports.
+/// The response to a usage report or a batch of reports.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UsageAnswer<'a> {
-    /// One for each report, in order.
+    /// The result of each report, in the order of the request.
     pub results: Vec<ReportResult<'a>>,
-    /// When the slave should report again: spread, so that not all come at once.
+    /// The time until the slave should report again, in milliseconds. It varies, so that slaves do not report at once.
     pub next_report_in_ms: u64,
 }
 
-/// What became of one report.
+/// The result of one usage report.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ReportResult<'a> {
-    /// As reported.
+    /// The `sequence` of the report.
     pub sequence: Option<u64>,
-    /// As reported.
+    /// The `report_id` of the report.
     pub report_id: Option<&'a str>,
     /// `accepted`, `duplicate`, `late` or `refused`.
     pub status: &'static str,
-    /// The pool that it was counted in; null for none.
+    /// The pool that the usage was counted in, or null if there is none.
     pub pool: Option<&'a str>,
-    /// Why it was refused.
+    /// The reason, if the report was refused.
     pub reason: Option<&'static str>,
-    /// Who reported.
+    /// The GUID of the slave.
     pub slave: &'a str,
     /// For a late report, the license day that it was counted on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub day: Option<super::Date>,
-    /// Bytes of sourcetypes that no license of the slave's stack allows; they are counted all the same.
+    /// The bytes of sourcetypes that no license in the slave's stack allows. They are still counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disallowed_bytes: Option<u64>,
-    /// Only when the slave is in violation: the features that it has to switch off.
+    /// The features that the slave must disable. Present only if the slave is in violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub features: Option<BTreeMap<String, bool>>,
-    /// In a stream, the record that says so; elsewhere the header `Quartermaster-Record` names it.
+    /// In a stream, the number of the report's journal record. Other responses have a `Quartermaster-Record` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<u64>,
 }

@@ -1,0 +1,250 @@
+//! `backup`: saves the cluster's entire state to a single file, and verifies backup files.
+
+use std::cell::Cell;
+use std::fs;
+use std::io::{self, BufReader, Read};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use quartermaster_api::backup::{self, BackupError, Contents, Head};
+use quartermaster_client::Request;
+use quartermaster_client::types::SavedBackup;
+use quartermaster_core::domain::state::State;
+use quartermaster_system::room::{Keep, is_check_due};
+use serde_json::{Value, json};
+
+use super::download::Part;
+use super::print::{self, Field, Kind};
+use super::report::TIMEOUT;
+use super::{Context, Failure, ServerCommand, blocking, files};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster backup save eu-1.backup
+  quartermaster backup inspect eu-1.backup
+  quartermaster backup verify eu-1.backup --ca operator/ca.pem
+  quartermaster settings set --backup-every 6h --backup-keep 14";
+
+#[derive(Debug, Args)]
+pub(super) struct Backup {
+    #[command(subcommand)]
+    command: BackupCommand,
+}
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+enum BackupCommand {
+    /// Save a backup of the cluster, and verify that it can be loaded
+    Save(Save),
+    /// Show a backup's cluster, time and contents (offline)
+    Inspect {
+        /// Backup file
+        file: PathBuf,
+    },
+    /// Verify a backup's checksums and signature, and that it can be loaded (offline)
+    Verify {
+        /// Backup file
+        file: PathBuf,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Save {
+    /// Output file; it contains password hashes and licenses, and is readable only by you
+    file: PathBuf,
+    /// Back up the node's local state, even if the node is behind or the cluster has no quorum
+    #[arg(long)]
+    stale: bool,
+}
+
+const HEAD: [Field; 12] = [
+    ("Cluster", "/cluster", Kind::Plain),
+    ("Id", "/cluster_id", Kind::Plain),
+    ("Last record", "/seq", Kind::Plain),
+    ("Time", "/time", Kind::ExactTime),
+    ("Digest", "/digest", Kind::Plain),
+    ("Rules", "/rules", Kind::Plain),
+    ("Created by", "/made_by", Kind::Plain),
+    ("Licenses", "/counts/licenses", Kind::Plain),
+    ("Pools", "/counts/pools", Kind::Plain),
+    ("Slaves", "/counts/slaves", Kind::Plain),
+    ("Users", "/counts/users", Kind::Plain),
+    ("Seats held", "/counts/seats", Kind::Plain),
+];
+
+impl Backup {
+    pub(super) const fn is_offline(&self) -> bool {
+        !matches!(self.command, BackupCommand::Save(_))
+    }
+}
+
+impl ServerCommand for Backup {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self.command {
+            BackupCommand::Save(save) => save.run(context).await,
+            BackupCommand::Inspect { file } => {
+                let head = backup::head(BufReader::new(files::open(&file)?)).map_err(|error| invalid(&file, error))?;
+                context.out.one(&head_json(&head), &HEAD)
+            }
+            BackupCommand::Verify { file } => {
+                let authority = context.client.ca_text()?;
+                let is_signed = authority.is_some();
+                let head = verify(&file, &file, authority).await?;
+                context.out.one(&head_json(&head), &HEAD)?;
+                context.out.say(if is_signed {
+                    "the backup is intact, can be loaded, and was signed by a node with a certificate from this CA"
+                } else {
+                    "the backup is intact and can be loaded; add --ca FILE to verify its signature"
+                });
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Save {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let file = &self.file;
+        let mut part = Part::create(file, 0o600)?;
+        let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
+        let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
+        let download = client.download(request.waiting(TIMEOUT)).await?;
+        let expected = download.number("quartermaster-backup-bytes");
+        part.check_room_for_backup(expected.unwrap_or(0))?;
+        let bytes = part.fill(expected, download).await?;
+        let head = verify(&part.path, file, authority).await?;
+        part.keep()?;
+        let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
+        match client.record_backup(&saved).await {
+            Ok(()) => {}
+            Err(error) => context
+                .out
+                .say(&format!("warning: the backup is valid, but could not be recorded in the cluster: {error}")),
+        }
+        let output = json!({ "file": file, "bytes": bytes, "backup": head_json(&head) });
+        context.out.either(&output, || {
+            let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
+            format!("saved and verified: record {} of {}, {size}\n", head.seq, head.cluster)
+        })
+    }
+}
+
+fn head_json(head: &Head) -> Value {
+    let mut value = json!(head);
+    value["made_by"] = json!(format!("node {}, version {}", head.node, head.version));
+    value
+}
+
+/// The message for a backup that differs only in bytes that a restore does not need.
+pub(super) const NOT_EXACT: &str = "the archive was modified, but the files in it are intact and can be restored";
+
+pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
+    let (file, why) = (file.display(), print::plain(&error.to_string()));
+    match error {
+        BackupError::Write(_) => Failure::usage(format!("cannot unpack {file}: {why}")),
+        BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
+        BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
+            "--ca must contain the cluster's CA at the time of the backup: if the CA was replaced, use ca.pem from the \
+                 old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's CA file",
+        ),
+    }
+}
+
+/// A temporary directory for verifying a backup. One left by a killed process is removed by the next verification.
+struct WorkDir {
+    path: PathBuf,
+    /// Prevents concurrent verifications from using the directory.
+    _lock: fs::File,
+}
+
+impl WorkDir {
+    fn create(within: &Path, file: &Path) -> io::Result<WorkDir> {
+        let path = within.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
+        if path.is_dir() {
+            files::lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
+        }
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
+        Ok(WorkDir { _lock: files::lock(fs::File::open(&path)?)?, path })
+    }
+}
+
+impl Drop for WorkDir {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir_all(&self.path) {
+            print::say(&format!("cannot remove {}: {error}", self.path.display()));
+        }
+    }
+}
+
+/// Verifies a backup by unpacking and loading it; errors refer to it as `name`. It is unpacked next to `file`, where it
+/// is most likely to fit, or in the system's temporary directory if that fails.
+async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Head, Failure> {
+    let (file, name) = (file.to_owned(), name.to_owned());
+    blocking(move || {
+        let check = |within: &Path, opened| {
+            let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
+            let dir = work.path.join("state");
+            let contents = unpack(opened, &dir, authority.as_deref(), Keep::ReserveAndCheckpoint)?;
+            load(&dir, &contents.head)?;
+            if contents.is_exact { Ok(contents.head) } else { Err(BackupError::Changed(NOT_EXACT.to_owned())) }
+        };
+        let checked = match check(files::parent(&file), files::open(&file)?) {
+            Err(BackupError::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
+            checked => checked,
+        };
+        checked.map_err(|error| match error {
+            BackupError::Write(_) => {
+                invalid(&name, error).hint("set TMPDIR to a writable directory with enough free space")
+            }
+            error => invalid(&name, error),
+        })
+    })
+    .await
+}
+
+/// Loads an unpacked backup to verify it, with a progress bar.
+pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
+    let bar = print::bar(u64::MAX, "loading");
+    let loaded = backup::check(dir, head, |done, all| {
+        bar.set_length(all);
+        bar.set_position(done);
+    });
+    bar.finish_and_clear();
+    loaded
+}
+
+/// Unpacks a backup with a progress bar. Stops as soon as the rest would not leave enough space free.
+pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>, keep: Keep) -> Result<Contents, BackupError> {
+    let disk = fs::File::open(files::parent(to)).map_err(BackupError::Write)?;
+    let bar = print::bar(u64::MAX, "unpacking");
+    let is_stopped = Cell::new(false);
+    let mut room = Ok(());
+    let mut written = 0;
+
+    // The file may be a pipe, so its size is only known once unpacking has begun.
+    let input = BufReader::new(Stoppable { file, is_stopped: &is_stopped });
+    let contents = backup::unpack(input, to, authority, |done, all| {
+        if room.is_ok() && is_check_due(written, done - written) {
+            room = keep.check(&disk, all - done);
+            is_stopped.set(room.is_err());
+        }
+        written = done;
+        bar.set_length(all);
+        bar.set_position(done);
+    });
+    bar.finish_and_clear();
+    room.map_err(BackupError::Write).and(contents)
+}
+
+/// A file that can be made to end early.
+struct Stoppable<'a> {
+    file: fs::File,
+    is_stopped: &'a Cell<bool>,
+}
+
+impl Read for Stoppable<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.is_stopped.get() { Ok(0) } else { self.file.read(buffer) }
+    }
+}

@@ -1,0 +1,11 @@
+//! The `cluster` commands that need a node's files or the key of the cluster's CA.
+
+pub(crate) mod cert;
+mod hosts;
+pub(crate) mod init;
+mod next_step;
+pub(crate) mod prepare;
+pub(crate) mod rescue;
+pub(crate) mod reset_admin;
+pub(crate) mod restore;
+pub(crate) mod ticket;

@@ -1,0 +1,307 @@
+//! `cluster prepare`: writes one file per node. The nodes use these files to form a cluster without a shared disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::types::Member;
+use quartermaster_client::{Client, host_of};
+use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
+use quartermaster_core::domain::name::{hex, is_name};
+use quartermaster_replica::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
+use quartermaster_server::setup::{
+    IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
+    served_hosts,
+};
+use serde_json::{Value, json};
+
+use super::{hosts, ticket};
+use crate::exit::failure;
+use crate::new_credential::revoke_ticket;
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, ServerCommand, files, prompt, status};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
+  quartermaster cluster prepare n4.example n5.example
+  quartermaster cluster prepare --replace n2.example
+
+The first run creates the CA and the files for a new cluster. Later runs contact the cluster: a new
+host gets a file to join with, and an existing member gets a file with new certificates, which keep
+the host names of the previous ones.";
+
+/// Lifetime of a new node's file.
+const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
+/// Number of seconds to wait for the cluster to notice that a node is down.
+const NOTICE_SECONDS: u32 = 10;
+const ADMIN: &str = "admin";
+
+const COLUMNS: [Field; 5] = [
+    ("NODE", "/node", Kind::Plain),
+    ("API", "/api", Kind::Plain),
+    ("FILE", "/file", Kind::Plain),
+    ("TO", "/purpose", Kind::Plain),
+    ("HOSTS", "/hosts", Kind::Plain),
+];
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Prepare {
+    /// Host names or IPv4 addresses of the nodes; the part of a host name before the first dot becomes the node name
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// Directory of the cluster's CA; do not store it on a node
+    #[arg(long, value_name = "DIR", default_value = "operator")]
+    operator_dir: PathBuf,
+    /// Output directory for the prepared files, which contain private keys
+    #[arg(long, value_name = "DIR", default_value = "nodes")]
+    out_dir: PathBuf,
+    /// Name of a new cluster
+    #[arg(long, default_value = "quartermaster")]
+    name: String,
+    /// Time zone of a new cluster; the license day ends at midnight in this zone
+    #[arg(long, default_value = "UTC")]
+    zone: String,
+    /// File with the password for a new cluster's `admin` [default: a random password, saved as admin.password in --operator-dir]
+    #[arg(long, value_name = "FILE")]
+    admin_password_file: Option<PathBuf>,
+    /// Additional host name for every API certificate, such as a load balancer's; may be given several times
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+    /// Host name to drop from the API certificates, which otherwise keep all of their names
+    #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',')]
+    removed_hosts: Vec<String>,
+    /// Port on which the nodes serve the API
+    #[arg(long, value_name = "PORT", default_value_t = 8089)]
+    api_port: u16,
+    /// Port for connections between nodes
+    #[arg(long, value_name = "PORT", default_value_t = 8090)]
+    peer_port: u16,
+    /// Replace nodes that have lost their disks: remove them, and let them rejoin with new ids
+    #[arg(long)]
+    replace: bool,
+}
+
+impl ServerCommand for Prepare {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let members = self.members()?;
+        dirs::create(&self.out_dir).map_err(failure)?;
+        let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
+            self.for_existing_cluster(context, members).await?
+        } else {
+            self.for_new_cluster(context, &members)?
+        };
+        context.out.list(&json!({ "items": rows }), &COLUMNS)?;
+        context.out.say(
+            "copy each file to its node as /etc/quartermaster/prepared.node, or pass it to `serve --prepared FILE`",
+        );
+        Ok(())
+    }
+}
+
+impl Prepare {
+    /// Returns the nodes, numbered as in a new cluster.
+    fn members(&self) -> Result<Vec<TicketMember>, Failure> {
+        let mut names = BTreeSet::new();
+        let mut members = Vec::new();
+        for (host, id) in
+            self.nodes.iter().flat_map(|hosts| hosts.split(',')).map(|host| host.trim().to_lowercase()).zip(1..)
+        {
+            let api = format!("https://{host}:{}", self.api_port);
+            let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+            let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
+            let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
+            if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
+                return Err(Failure::usage(format!("`{host}` is not a host name or IPv4 address"))
+                    .hint("omit the scheme and the port"));
+            }
+            if !names.insert(name.clone()) {
+                return Err(Failure::usage(format!("two nodes would be named {name}")));
+            }
+            members.push(TicketMember { id, name, peer: format!("{host}:{}", self.peer_port), api });
+        }
+        Ok(members)
+    }
+
+    fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
+        check_name("--name", &self.name).map_err(failure)?;
+        check_zone(&self.zone).map_err(failure)?;
+        let given =
+            self.admin_password_file.as_deref().map(|file| prompt::read_secret(file, "password")).transpose()?;
+        let password =
+            given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned())).map_err(failure)?;
+        let mut bootstrap = Some(Bootstrap {
+            name: self.name.clone(),
+            zone: self.zone.clone(),
+            admin: ADMIN.to_owned(),
+            password: Secret::new(hash_password(&password).map_err(failure)?.to_string()),
+            until: (wall_clock() + VALID).timestamp(),
+        });
+        let cluster = uuid::Uuid::new_v4().to_string();
+        let secret = Secret::new(random_hex(SECRET_BYTES).map_err(failure)?);
+        let authority = ClusterCa::create(&cluster)?;
+        let mut rows = Vec::new();
+        let mut certified = Vec::new();
+        for own in members {
+            let hosts = self.certified_hosts(own, Vec::new())?;
+            let identity = certify(&authority, own.id, &hosts).map_err(failure)?;
+            let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
+            let ticket = Ticket { cluster, node: own.id, secret, members, identity };
+            let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
+            rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
+            certified.push((NodeRef::new(own.id, &own.name), hosts));
+        }
+        let password_file =
+            self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
+        if given.is_none() {
+            dirs::create(&self.operator_dir).map_err(failure)?;
+            files::write_whole(&password_file, format!("{password}\n").as_bytes())?;
+        }
+        // The CA is written last, because once it exists the next run assumes that the cluster does too.
+        authority.write(&self.operator_dir)?;
+        for (node, hosts) in certified {
+            hosts::record(&self.operator_dir, &authority, node, &hosts);
+        }
+        let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
+        let (operator, password) = (self.operator_dir.display(), password_file.display());
+        context.out.say(&format!(
+            "keep {operator} in a safe place, not on the nodes; start all nodes within a week, then:\n  \
+             quartermaster login --addr {} --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
+            addresses.join(",")
+        ));
+        Ok(rows)
+    }
+
+    async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
+        let mut authority = ClusterCa::load(&self.operator_dir)?;
+        let client = context.client.connect()?;
+        let cluster = status::cluster(&client).await.map_err(|failure| {
+            let dir = self.operator_dir.display();
+            failure.hint(format!("{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"))
+        })?;
+        // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
+        let site = hex(&quartermaster_replica::identity::site(authority.certificate())?);
+        if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
+            authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;
+        }
+        if !authority.is_of(&cluster.cluster_id) {
+            return Err(Failure::usage(format!(
+                "the CA in --operator-dir does not belong to cluster {}",
+                cluster.name
+            )));
+        }
+        let urls = cluster.members.iter().map(|member| member.api.clone()).chain(client.nodes()).collect();
+        let served = served_hosts(&authority, &urls).await.map_err(failure)?;
+        let mut rows = Vec::new();
+        for own in wanted {
+            let member = cluster.members.iter().find(|member| member.name == own.name);
+            let earlier = self.earlier_hosts(&authority, &own.name, &cluster.members, &served)?;
+            let hosts = self.certified_hosts(&own, earlier)?;
+            let (mut ticket, purpose) = match member {
+                Some(member) if !self.replace => {
+                    let (cluster, secret) = (cluster.cluster_id.clone(), Secret::new(String::new()));
+                    let identity = certify(&authority, member.id, &hosts).map_err(failure)?;
+                    (
+                        Ticket { cluster, node: member.id, secret, members: Vec::new(), identity },
+                        "renew its certificates",
+                    )
+                }
+                lost => {
+                    if let Some(lost) = lost {
+                        wait_until_down(&client, lost).await?;
+                        client.remove_member(lost.id).await?;
+                    }
+                    (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
+                }
+            };
+            ticket.members.retain(|other| other.name != own.name);
+            hosts::record(&self.operator_dir, &authority, NodeRef::new(ticket.node, &own.name), &hosts);
+            ticket.members.push(TicketMember { id: ticket.node, ..own });
+            let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
+            match self.write(Prepared { ticket, bootstrap: None }, purpose, &hosts) {
+                Ok(row) => rows.push(row),
+                Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
+                Err(failure) => return Err(failure),
+            }
+        }
+        if let Some(founder) = cluster.members.iter().find(|member| self.can_create_alone(member)) {
+            let host = api_host(&founder.api).map_err(failure)?;
+            context.out.say(&format!(
+                "note: the prepared file for {} can still create a new cluster on an empty disk while the other nodes \
+                 are down; replace it with one from `quartermaster cluster prepare {host}`",
+                founder.name
+            ));
+        }
+        Ok(rows)
+    }
+
+    /// Returns true if the member's file would create a cluster without contacting any other node.
+    fn can_create_alone(&self, member: &Member) -> bool {
+        Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
+            let is_valid = |bootstrap: &Bootstrap| bootstrap.until >= wall_clock().timestamp();
+            prepared.bootstrap.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
+        })
+    }
+
+    /// Returns the names in the node's previous certificates. The record alone is not enough, because versions before
+    /// 0.4 do not keep it, and the operator directory may be an old copy.
+    fn earlier_hosts(
+        &self,
+        authority: &ClusterCa,
+        name: &str,
+        members: &[Member],
+        served: &BTreeMap<u64, Vec<String>>,
+    ) -> Result<Vec<String>, Failure> {
+        let member = members.iter().find(|member| member.name == name);
+        let id = member.map(|member| member.id);
+        let recorded =
+            IssuedHosts::load(&self.operator_dir, authority).map_err(failure)?.of(NodeRef { id, name: Some(name) });
+        let in_file = Prepared::read(&self.file(name))
+            .ok()
+            .filter(|old| authority.is_of(&old.ticket.cluster))
+            .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
+        let in_use = id.and_then(|id| served.get(&id).cloned());
+        let mut earlier = [recorded, in_file.unwrap_or_default(), in_use.unwrap_or_default()].concat();
+        if earlier.is_empty() {
+            earlier = hosts::shared(served, members);
+            if let Some(member) = member {
+                hosts::warn_of_unknown(name);
+                earlier.push(api_host(&member.api).map_err(failure)?);
+            }
+        }
+        Ok(earlier)
+    }
+
+    fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
+        hosts::choose(
+            [vec![api_host(&own.api).map_err(failure)?], self.hosts.clone()].concat(),
+            earlier,
+            &self.removed_hosts,
+        )
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.out_dir.join(format!("{name}.node"))
+    }
+
+    fn write(&self, prepared: Prepared, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
+        let (own, file) = (prepared.own().clone(), self.file(&prepared.own().name));
+        prepared.write(&file)?;
+        Ok(
+            json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose, "hosts": hosts }),
+        )
+    }
+}
+
+/// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
+async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
+    for _ in 0..NOTICE_SECONDS {
+        if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(Failure::refused(format!("{} is up, so it has not lost its disk", lost.name)).hint("stop it first"))
+}

@@ -1,0 +1,154 @@
+//! `cluster ticket` and `cluster join`: the operator creates a ticket, and a new node joins the cluster with it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::{Client, types};
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_replica::identity::{ClusterCa, Ticket};
+use quartermaster_server::config::NodeFile;
+use quartermaster_server::node;
+use quartermaster_server::setup::{
+    EmptyDir, Grant, NodeRef, api_host, check_name, check_peer, with_loopback, write_joined,
+};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::hosts;
+use super::next_step::NewNode;
+use crate::exit::failure;
+use crate::print::{self, Field, Kind};
+use crate::warnings;
+use crate::{Context, Failure, ServerCommand, new_credential};
+
+const TICKET_EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster ticket --operator-dir operator --out n2.ticket --host 10.0.0.12";
+
+/// Creates a ticket.
+#[derive(Debug, Args)]
+#[command(after_help = TICKET_EXAMPLES)]
+pub(crate) struct TicketArgs {
+    /// Directory of the cluster's CA
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// Output file for the ticket; it contains private keys, so give it only to the new node's operator
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// How long the ticket is valid
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "24h")]
+    ttl: Duration,
+    /// Host name or address for the API certificate, in addition to loopback; may be given several times
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+}
+
+impl ServerCommand for TicketArgs {
+    /// Gets a new node id from the cluster, and creates its certificates.
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let authority = ClusterCa::load(&self.operator_dir)?;
+        let hosts = with_loopback(self.hosts);
+        new_credential::check_writable(&self.out)?;
+        let client = context.client.connect()?;
+        let (ticket, expires) = request(&client, &authority, self.ttl, &hosts).await?;
+        let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
+        const FIELDS: [Field; 4] = [
+            ("Node", "/node", Kind::Plain),
+            ("Expires", "/expires", Kind::Time),
+            ("Ticket", "/ticket_file", Kind::Plain),
+            ("Hosts", "/hosts", Kind::Plain),
+        ];
+        let written = ticket.write(&self.out).map_err(Failure::from);
+        let shown = written.and_then(|()| new_credential::keep_if_shown(&self.out, context.out.one(&output, &FIELDS)));
+        if let Err(failure) = shown {
+            return Err(new_credential::revoke_ticket(&client, ticket.node, failure).await);
+        }
+        hosts::record(&self.operator_dir, &authority, NodeRef { id: Some(ticket.node), name: None }, &hosts);
+        context.out.say(&format!("on the new node: quartermaster cluster join --ticket {} …", self.out.display()));
+        Ok(())
+    }
+}
+
+const JOIN_EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster join --ticket n2.ticket --data-dir n2 --node-name n2 \\
+      --peer 10.0.0.12:8090 --api https://10.0.0.12:8089";
+
+/// Joins a cluster with a ticket.
+#[derive(Debug, Args)]
+#[command(after_help = JOIN_EXAMPLES)]
+pub(crate) struct Join {
+    /// Ticket file
+    #[arg(long, value_name = "FILE")]
+    ticket: PathBuf,
+    /// The new node's data directory; must be empty or not exist
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The node's name
+    #[arg(long)]
+    node_name: String,
+    /// Address at which other nodes reach this node
+    #[arg(long, value_name = "HOST:PORT")]
+    peer: String,
+    /// URL at which clients reach this node
+    #[arg(long, value_name = "URL")]
+    api: String,
+    /// Connect to the other nodes without TLS (loopback addresses only)
+    #[arg(long)]
+    plain_peers: bool,
+}
+
+impl ServerCommand for Join {
+    /// Adds the node to the cluster, then creates its data directory.
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        check_name("--node-name", &self.node_name).map_err(failure)?;
+        check_peer(&self.peer).map_err(failure)?;
+        api_host(&self.api).map_err(failure)?;
+        let ticket = Ticket::read(&self.ticket)?;
+        // The ticket must survive a power failure, because an interrupted join needs it again.
+        quartermaster_replica::durable::sync_foreign(&self.ticket);
+        let dir = EmptyDir::create(&self.data_dir).map_err(failure)?;
+        let address = NodeAddress {
+            name: self.node_name.as_str().into(),
+            peer: self.peer.as_str().into(),
+            api: self.api.as_str().into(),
+        };
+        let progress = print::spinner(format!("asking the cluster to add node {}", ticket.node));
+        let joined = node::join(&ticket, &address, self.plain_peers, Instant::now() + context.client.timeout()).await;
+        progress.finish_and_clear();
+        joined.map_err(|error| {
+            let hint = "check that a member is reachable from here and that the ticket is still valid: quartermaster cluster status";
+            Failure::failed(error.to_string()).hint(hint)
+        })?;
+        let file = dir.fill(NodeFile::JOIN_BEGUN, "", failure, || {
+            write_joined(&self.data_dir, &ticket, &address).map_err(failure)
+        })?;
+        let output = json!({ "node": file.node, "cluster_id": file.cluster, "data_dir": self.data_dir });
+        const FIELDS: [Field; 3] = [
+            ("Node", "/node", Kind::Plain),
+            ("Cluster", "/cluster_id", Kind::Plain),
+            ("Data", "/data_dir", Kind::Plain),
+        ];
+        context.out.one(&output, &FIELDS)?;
+        let (data_dir, plain_peers) = (&self.data_dir, self.plain_peers);
+        context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers }.next_step());
+        context.out.say(&format!("then make it a voter: quartermaster cluster promote {}", file.node));
+        Ok(())
+    }
+}
+
+/// Creates a ticket, and returns it with its expiry time.
+pub(super) async fn request(
+    client: &Client,
+    authority: &ClusterCa,
+    ttl: Duration,
+    hosts: &[String],
+) -> Result<(Ticket, types::Timestamp), Failure> {
+    let grant = Grant::request(client, ttl).await.map_err(failure)?;
+    let types::Ticket { node, expires, .. } = grant.granted;
+    match grant.into_ticket(authority, hosts) {
+        Ok(ticket) => Ok((ticket, expires)),
+        Err(error) => Err(new_credential::revoke_ticket(client, node, failure(error)).await),
+    }
+}

@@ -1,0 +1,90 @@
+//! `serve`: runs a node in the foreground.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use quartermaster_replica::durable;
+use quartermaster_server::config::{ConfigError, Manual, NodeConfig, NodeFile, Settings};
+use quartermaster_server::node;
+use quartermaster_server::setup::form::Form;
+use quartermaster_server::setup::{self, bootstrap};
+
+use super::{Failure, dev};
+use crate::exit::failure;
+use crate::warnings;
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster serve --dev
+  quartermaster serve --data-dir n1 --prepared nodes/n1.node \\
+      --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090
+  quartermaster serve --data-dir n1 --config quartermaster.toml
+  quartermaster serve --data-dir n1 --listen 127.0.0.1:8089 --plain-http
+  quartermaster serve --data-dir /data --form /setup --node-name n2 --expect n1,n2,n3 \\
+      --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090
+
+Flags take precedence over QUARTERMASTER_* variables, which take precedence over the --config file.
+SIGTERM and SIGINT stop the node cleanly.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Serve {
+    /// The node's data directory; if it is empty, use --prepared or --form to initialize it
+    #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]
+    data_dir: Option<PathBuf>,
+    /// Run a temporary node with a sample license and a random password; its data is deleted when it stops
+    #[arg(long, conflicts_with = "form")]
+    dev: bool,
+    /// TOML file with settings; the keys are the flag names, with _ instead of -
+    #[arg(long, env = "QUARTERMASTER_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    settings: Settings,
+    #[command(flatten)]
+    form: Form,
+}
+
+impl Serve {
+    pub(super) fn run(self, manual: Manual) -> Result<(), Failure> {
+        self.config.as_deref().into_iter().for_each(durable::sync_foreign);
+        warnings::empty_file(self.config.as_deref());
+        let file = self.config.as_deref().map(Settings::read).transpose();
+        let data_dir = match self.data_dir {
+            Some(data_dir) if !self.dev => data_dir,
+            within => {
+                return dev::serve(self.settings.over(file.map_err(failure)?.unwrap_or_default()), within, manual);
+            }
+        };
+        let settings = self.settings.over(file.map_err(failure)?.unwrap_or_default());
+        // If the file's existence cannot be checked, assume that it exists, so that reading it reports the real error.
+        let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
+        if !self.form.is_wanted() && prepared.is_none() {
+            NodeFile::read(&data_dir).map_err(|error| match error {
+                ConfigError::NotDataDir(_) => failure(error).hint(empty_dir_hint(settings.prepared.as_deref())),
+                _ => failure(error),
+            })?;
+        }
+        setup::remove_stale_marker(&data_dir).map_err(failure)?;
+        // The data may just have been copied from another disk, and the node is about to acknowledge writes on top of it.
+        durable::sync_foreign_dir(&data_dir);
+        let config = NodeConfig { manual, ..settings.decide(data_dir).map_err(failure)? };
+        match (self.form.plan(&config).map_err(failure)?, prepared) {
+            (Some(plan), _) => plan.serve(&config).map_err(failure),
+            (None, Some(file)) => bootstrap::serve(&config, &file).map_err(failure),
+            (None, None) => node::run(config).map_err(failure),
+        }
+    }
+}
+
+/// Explains how to set up an empty data directory. It never mentions `cluster init`, with which an operator who has lost
+/// a disk would create a second cluster.
+fn empty_dir_hint(prepared: Option<&Path>) -> String {
+    let next = match prepared {
+        Some(file) => format!("copy the resulting file to {}", file.display()),
+        None => "pass the resulting file to --prepared".to_owned(),
+    };
+    format!(
+        "for a new node, run `quartermaster cluster prepare HOST…` and {next}. If this node had data, mount its disk; \
+         if the disk is lost, use `quartermaster cluster prepare --replace HOST`"
+    )
+}

@@ -1,0 +1,27 @@
+//! The forms of passwords and tokens.
+
+/// The prefix of every token, which lets secret scanners recognize a leaked one.
+pub const TOKEN_PREFIX: &str = "qm_";
+/// The prefix of the random passwords that the command line sends for accounts without one. Unlike a new field, this
+/// works with every version of the API.
+pub const DISCARDED: &str = "quartermaster-no-password-";
+/// Minimum password length in bytes.
+pub const MIN_PASSWORD_BYTES: usize = 8;
+/// Maximum password length in bytes, which bounds the cost of hashing.
+pub const MAX_PASSWORD_BYTES: usize = 1024;
+
+/// A password is too short or too long. Contains its length in bytes.
+#[derive(Debug, thiserror::Error)]
+#[error("a password must be {MIN_PASSWORD_BYTES} to {MAX_PASSWORD_BYTES} bytes long, not {0}")]
+pub struct InvalidLength(pub usize);
+
+/// Validates a new password.
+///
+/// # Errors
+/// Fails if the password is too short or too long.
+pub const fn check_password(password: &str) -> Result<(), InvalidLength> {
+    match password.len() {
+        MIN_PASSWORD_BYTES..=MAX_PASSWORD_BYTES => Ok(()),
+        bytes => Err(InvalidLength(bytes)),
+    }
+}
