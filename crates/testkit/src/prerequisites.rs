@@ -39,7 +39,9 @@ pub fn client_library(package: &str) -> PathBuf {
 /// Returns the path of libfaketime, which changes the wall clock of a process.
 pub(crate) fn faketime_library() -> PathBuf {
     let folders = fs::read_dir("/usr/lib").expect("cannot list /usr/lib").flatten();
-    let mut candidates = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
+    let folders =
+        folders.map(|folder| folder.path()).chain(["/usr/lib64", "/usr/lib", "/usr/local/lib"].map(PathBuf::from));
+    let mut candidates = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
     candidates.find(|path| path.exists()).expect("libfaketime not found: scripts/test installs it")
 }
 

@@ -33,6 +33,11 @@ impl Syncs {
         let unsynced = self.by_device.entry(id.device()).or_insert(Unsynced::Files(Vec::new()));
         match unsynced {
             Unsynced::Files(files) if files.len() < MAX_FILE_SYNCS => files.push(file.clone()),
+            // Other systems cannot sync a file system. Syncing now bounds the number of open files.
+            Unsynced::Files(files) if cfg!(not(target_os = "linux")) => {
+                files.push(file.clone());
+                self.finish();
+            }
             Unsynced::Files(_) => *unsynced = Unsynced::FileSystem(file.clone()),
             Unsynced::FileSystem(_) => {}
         }

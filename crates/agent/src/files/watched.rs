@@ -15,9 +15,14 @@ use crate::tests::{power::sync, race::before_operation};
 #[cfg(not(test))]
 const fn before_operation() {}
 
-#[cfg(not(test))]
+#[cfg(all(not(test), target_os = "linux"))]
 fn sync(file: &fs::File, file_system: bool) -> io::Result<()> {
     if file_system { Ok(rustix::fs::syncfs(file)?) } else { file.sync_data() }
+}
+
+#[cfg(all(not(test), not(target_os = "linux")))]
+fn sync(file: &fs::File, file_system: bool) -> io::Result<()> {
+    if file_system { Err(io::Error::other("only Linux can sync a file system")) } else { file.sync_data() }
 }
 
 /// A watched file that is open. Its clones share one descriptor.

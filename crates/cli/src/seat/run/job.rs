@@ -50,7 +50,9 @@ impl Job {
     pub(super) fn start(spawn: impl FnOnce() -> io::Result<Pid>, signals: Signals, wrapper: Pid) -> io::Result<Job> {
         let group = processes::group_of(process::getpid());
         let terminating = not_ignored(&TERMINATING);
-        platform::adopt_orphans()?;
+        if let Err(error) = platform::adopt_orphans() {
+            say(&format!("warning: cannot adopt orphans: {error}; background processes may outlive the seat"));
+        }
         let program = spawn()?;
         let relay = Relay::start(signals, group);
         if let Err(error) = process::setpgid(None, None) {

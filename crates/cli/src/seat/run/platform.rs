@@ -1,21 +1,35 @@
-//! The parts of `seat run` that depend on the operating system. Only Linux lets it track a job's orphans; other systems
-//! fall back to a process group.
+//! The parts of `seat run` that depend on the operating system. Only Linux lets it track a job's orphans; other systems,
+//! and emulators such as QEMU, fall back to a process group.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{self, Pid, Signal};
 
 use super::processes;
 
+/// True once [`adopt_orphans`] has succeeded.
+static ADOPTS_ORPHANS: AtomicBool = AtomicBool::new(false);
+
 /// Makes this process the parent of its orphaned descendants.
 pub(super) fn adopt_orphans() -> io::Result<()> {
-    #[cfg(target_os = "linux")]
-    process::set_child_subreaper(Some(process::getpid()))?;
+    become_subreaper()?;
+    ADOPTS_ORPHANS.store(true, Ordering::Relaxed);
     Ok(())
+}
+
+#[cfg(target_os = "linux")]
+fn become_subreaper() -> io::Result<()> {
+    Ok(process::set_child_subreaper(Some(process::getpid()))?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn become_subreaper() -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Arranges for this process to get SIGCHLD when `parent` exits.
@@ -33,10 +47,10 @@ pub(super) fn notify_when_orphaned(parent: Pid) -> io::Result<()> {
     std::thread::Builder::new().spawn(watch).map(drop)
 }
 
-/// Starts the program. Without `/proc` its children can only be found through a process group of its own, so it gets
-/// one, unless it may need to read from a terminal.
+/// Starts the program. Orphans that are not adopted can only be found through a process group, so in that case it
+/// gets its own, unless it may need to read from a terminal.
 pub(super) fn spawn_program(command: &mut Command) -> io::Result<Pid> {
-    if cfg!(not(target_os = "linux")) && File::open("/dev/tty").is_err() {
+    if !ADOPTS_ORPHANS.load(Ordering::Relaxed) && File::open("/dev/tty").is_err() {
         command.process_group(0);
     }
     command.spawn().map(|child| Pid::from_child(&child))
@@ -44,7 +58,7 @@ pub(super) fn spawn_program(command: &mut Command) -> io::Result<Pid> {
 
 /// Signals the group that [`spawn_program`] has created, if any.
 pub(super) fn signal_program_group(program: Pid, signal: Signal) {
-    if cfg!(not(target_os = "linux")) {
+    if !ADOPTS_ORPHANS.load(Ordering::Relaxed) {
         processes::signal_group(program, signal);
     }
 }

@@ -22,7 +22,8 @@ const SI_KERNEL: i32 = 0x80;
 pub(super) fn run() -> Result<Outcome, Failure> {
     let mut signals = SignalsInfo::<WithRawSiginfo>::new(not_ignored(&FORWARDED)).map_err(cannot_handle)?;
     signals.add_signal(SIGCHLD).map_err(cannot_handle)?;
-    platform::adopt_orphans().map_err(cannot_supervise)?;
+    // If this fails, it also fails in the supervisor, which prints the warning.
+    drop(platform::adopt_orphans());
     // After a shell's `exec`, its children are ours, such as the `tee` that writes a log. They are not part of the job.
     let inherited: BTreeSet<i32> = processes::descendants(&BTreeSet::new()).into_keys().collect();
     let mut command = Command::new(platform::own_program().map_err(cannot_supervise)?);
