@@ -21,7 +21,7 @@ COPY . .
 # Without this argument, the binary's revision comes from .git/HEAD.
 ARG QM_REVISION
 # cargo compares modification times, and the skeleton's files may be newer than the real sources.
-RUN find build.rs src crates -type f -exec touch {} + \
+RUN find src crates -type f -exec touch {} + \
     && QUARTERMASTER_REVISION=$QM_REVISION scripts/tool packages.image /image
 
 # The images. `scripts/stack` reuses the rest of this file, and fills /image from a locally built binary.

@@ -158,7 +158,7 @@ def screen(cluster, sample):
     nodes, admin, folder = cluster["nodes"], cluster["admin"], sample.folder
     addresses = ",".join(node["api"] for node in nodes)
     lines = ["", f"Console: {nodes[0]['api']}/ui/   user {admin['username']}   password {admin['password']}", ""]
-    lines += ["Three nodes run. The past month is sample data; the slaves live-01 to live-06 are real agents.", ""]
+    lines += ["Three nodes run. Most data is sample data; the slaves live-01 to live-06 are real agents.", ""]
     lines += [f"  {each['name']}  {each['api']}   metrics {each['metrics']}/metrics" for each in nodes]
     lines += [
         "",
@@ -207,7 +207,7 @@ def main(Sample):
     folder = options.dir or tempfile.mkdtemp(prefix="quartermaster-demo-")
     cluster = crew = None
     try:
-        local.say("2/4  starting three nodes, with licenses, pools and a past")
+        local.say("2/4  starting three nodes, with licenses, pools and usage")
         sample = Sample(Path(folder), os.environ["QUARTERMASTER_BIN"])
         cluster, fleet = sample.up(lambda text: print(f"    {text}", file=sys.stderr, flush=True)), sample.fleet
         local.say("3/4  starting agents that measure real files")

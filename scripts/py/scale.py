@@ -84,6 +84,7 @@ def state_size(node):
 def faketime():
     """The library that gives a process another clock."""
     found = sorted(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+    found += Path("/usr").glob("lib*/faketime/libfaketimeMT.so.1")
     if not found:
         raise local.Problem("libfaketime is missing: apt-get install --no-install-recommends libfaketime")
     return str(found[0])

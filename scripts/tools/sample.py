@@ -1,6 +1,7 @@
 """The demo's sample data: a made-up estate and its last month.
 
 All of it goes through the API. The first node lives through that month alone, under a clock that is moved.
+Without libfaketime, the sample has only today's data.
 """
 
 import contextlib
@@ -20,7 +21,7 @@ from typing import Any
 from compat import parse_time
 from sample_sources import Sources
 from testkit.checks import Pending, wait_until
-from testkit.clock import Clock
+from testkit.clock import Clock, find_faketime
 from testkit.legacy import local
 
 GB = 1 << 30
@@ -139,27 +140,41 @@ class Sample:
         self.renewal = self.folder / "renewal.lic"
         self.holders: list[Any] = []
         self.held: list[tuple[int, int]] = []
+        self.has_past = find_faketime() is not None
         self.sources = Sources(self.fleet.midnight(0))
 
     def up(self, progress: Callable[[str], None]) -> dict[str, Any]:
         """Starts everything, and returns the content of cluster.json."""
         self.folder.mkdir(parents=True, exist_ok=True)
-        self.clock = Clock(self.folder / "clock", self.fleet.midnight(DAYS) + 8 * HOUR)
-        self.builder.env = {**self.clock.environment, "FAKETIME_NO_CACHE": "1"}
-        cluster: dict[str, Any] = self.builder.up(empty=True, progress=progress, alone=lambda keys: self.live(keys, progress))
+        if self.has_past:
+            self.clock = Clock(self.folder / "clock", self.fleet.midnight(DAYS) + 8 * HOUR)
+            self.builder.env = {**self.clock.environment, "FAKETIME_NO_CACHE": "1"}
+        cluster: dict[str, Any] = self.builder.up(empty=True, progress=progress, alone=lambda keys: self.fill(keys, progress))
         self.take_seats()
         self.sources.keep_reporting([self.builder.api(node) for node in self.builder.nodes])
         self.builder.run("backup", "save", self.folder / "sample.backup", *self.builder.client())
         return cluster
 
-    def live(self, keys: dict[str, str], progress: Callable[[str], None]) -> None:
-        """Lives through the month, and starts the node again under the real clock."""
-        progress("a month of sample data")
+    def fill(self, keys: dict[str, str], progress: Callable[[str], None]) -> None:
+        """Creates the sample data on the first node."""
+        progress("a month of sample data" if self.has_past else "today's sample data")
         node, self.keys = self.builder.nodes[0], keys
         self.builder.admin["token"] = self.builder.api(node).post("tokens", {"label": "the demo's script"})["token"]
         self.api = self.builder.api(node)
         self.install_licenses()
         self.create_pools_and_users()
+
+        if self.has_past:
+            self.live(node)
+        else:
+            for number in range(SEATS):
+                self.take(number)
+
+        self.api.post("usage", {"reports": [self.fleet.next_report(slave) for slave in self.fleet.slaves]})
+        self.sources.report(self.api, datetime.now(self.fleet.zone))
+
+    def live(self, node: dict[str, Any]) -> None:
+        """Lives through the month, and starts the node again under the real clock."""
         now = datetime.now(self.fleet.zone)
         hours = [now.replace(minute=0, second=0) - back * HOUR + HOUR * 5 / 6 for back in range(HOURS + 1, 0, -1)]
         days = [self.fleet.midnight(back) + 24 * HOUR - HOUR / 6 for back in range(DAYS, 0, -1)]
@@ -185,8 +200,6 @@ class Sample:
         local.wait_ready(node, local.start(node))
         self.api.close()
         self.wait_for_time(now)
-        self.api.post("usage", {"reports": [self.fleet.next_report(slave) for slave in self.fleet.slaves]})
-        self.sources.report(self.api, datetime.now(self.fleet.zone))
 
     def go_to(self, moment: datetime) -> None:
         self.clock.set(moment)

@@ -102,7 +102,8 @@ def make(tarball: Path, out: Path) -> dict[str, str]:
 def build(out: Path, *flags: str) -> dict[str, str]:
     """Makes the package first."""
     with tempfile.TemporaryDirectory() as folder:
-        system("env", "QM_FORMATS=tarball", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True)
+        # The image has its own libraries, so it does not need the portable toolchain.
+        system("env", "QM_FORMATS=tarball", "QM_TOOLCHAIN=host", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True)
         return make(next(Path(folder).glob("*.tar.gz")), out)
 
 

@@ -15,12 +15,12 @@ NAMES = ("licen", "copying", "notice", "copyright", "unlicense")
 CODE = {".c", ".cc", ".go", ".h", ".pl", ".py", ".rs", ".sh"}
 
 
-def read_metadata() -> dict[str, Any]:
-    """What cargo knows about the packages for this machine."""
+def read_metadata(folder: Path = ROOT, target: str | None = None) -> dict[str, Any]:
+    """Returns cargo's metadata for the package in `folder`. The target defaults to this machine."""
     host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
-    target = next(line.removeprefix("host: ") for line in host.splitlines() if line.startswith("host: "))
+    target = target or next(line.removeprefix("host: ") for line in host.splitlines() if line.startswith("host: "))
     command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode != 0:
         raise SystemExit("error: cargo does not tell which libraries the binary has")
     return dict(json.loads(done.stdout))
@@ -54,17 +54,19 @@ def texts(package: dict[str, Any]) -> list[str]:
     return [text for text in found_texts if "GNU" not in text[:100]]
 
 
-def main() -> None:
-    users: dict[str, list[str]] = {}
-    for package in linked(read_metadata()):
+def notices(metadata: dict[str, Any], others: dict[str, str]) -> str:
+    """`others` has the licenses of libraries that are not crates, by name."""
+    users = {text: [name] for name, text in others.items()}
+    for package in linked(metadata):
         name = f"{package['name']} {package['version']} ({package['license'] or 'see below'})"
         for text in texts(package) or [f"Its authors: {', '.join(package['authors']) or 'not named'}"]:
             users.setdefault(text, []).append(name)
-    print("Quartermaster contains these libraries, under the licenses that follow them.")
+    lines = ["Quartermaster contains these libraries, under the licenses that follow them."]
     for text, names in users.items():
-        print("", "=" * 80, *names, "-" * 80, text, sep="\n")
+        lines += ["", "=" * 80, *names, "-" * 80, text]
+    return "\n".join(lines)
 
 
 if __name__ == "__main__":
     sys.stdout.reconfigure(encoding="utf-8")  # type: ignore[union-attr]
-    main()
+    print(notices(read_metadata(), {}))

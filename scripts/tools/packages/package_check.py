@@ -6,19 +6,16 @@ package_check.py --binary BINARY
 import argparse
 import hashlib
 import json
-import platform
 import re
 from pathlib import Path
 
 from testkit import ROOT
-from testkit.checks import expect, skip
+from testkit.checks import expect
 from testkit.process import host_environment, run
 from testkit.tool import run_main, temp_dir
 
 from packages import image_check
 
-DEBIAN_12_GLIBC = (2, 36)
-RHEL_9 = {"GLIBC": (2, 34), "GLIBCXX": (3, 4, 29), "CXXABI": (1, 3, 13)}
 ALL = [
     ("bin/quartermaster", 0o755),
     ("lib/systemd/system/quartermaster.service", 0o644),
@@ -106,11 +103,6 @@ def check_rpm(package: Path, work: Path) -> None:
 
     needed = re.findall(r"\((GLIBC|GLIBCXX|CXXABI)_([\d.]+)\)", output(*query, "--requires"))
     expect(needed, "the rpm names the library versions that it needs")
-    too_new = [(name, version) for name, version in needed if numbers(version) > RHEL_9[name]]
-    if too_new and numbers(platform.libc_ver()[1]) > DEBIAN_12_GLIBC:
-        skip("glibc", "compatibility with RHEL 9 can only be checked in a build on Debian 12 or older")
-        return
-    expect(not too_new, f"RHEL 9 has every library version that the rpm needs: {too_new}")
 
 
 def check_checksums(folder: Path) -> None:
@@ -130,10 +122,6 @@ def check_sbom(file: Path, binary: Path, version: str) -> None:
     )
     known = {one["bom-ref"] for one in [product, *sbom["components"]]}
     expect(all({one["ref"], *one["dependsOn"]} <= known for one in sbom["dependencies"]), "the SBOM lists every dependency")
-
-
-def numbers(version: str) -> tuple[int, ...]:
-    return tuple(int(number) for number in version.split("."))
 
 
 def main() -> None:

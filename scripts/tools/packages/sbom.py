@@ -38,16 +38,14 @@ def component(package: Json, kind: str, sha256: str | None) -> Json:
     return made
 
 
-def sbom(binary: Path) -> Json:
-    metadata = read_metadata()
+def sbom(binary: Path, metadata: Json, revision: str) -> Json:
     graph, root = dependencies(metadata), metadata["resolve"]["root"]
     packages = {package["id"]: package for package in sorted(metadata["packages"], key=reference) if package["id"] in graph}
     locked = parse_toml((ROOT / "Cargo.lock").read_text(encoding="utf-8"))["package"]
     checksums = {reference(package): package.get("checksum") for package in locked}
-    about = json.loads(subprocess.check_output([binary, "version", "-o", "json"]))
     digest = hashlib.sha256(binary.read_bytes()).hexdigest()
     product = component(packages[root], "application", digest)
-    product["properties"] = [{"name": "quartermaster:revision", "value": about["revision"]}]
+    product["properties"] = [{"name": "quartermaster:revision", "value": revision}]
     # Neither the serial number nor the time is random, so that the same commit and binary give the same file.
     made = time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time()))
     return {
@@ -65,4 +63,6 @@ def sbom(binary: Path) -> Json:
 
 
 if __name__ == "__main__":
-    print(json.dumps(sbom(Path(sys.argv[1]).resolve()), indent=1))
+    program = Path(sys.argv[1]).resolve()
+    about = json.loads(subprocess.check_output([program, "version", "-o", "json"]))
+    print(json.dumps(sbom(program, read_metadata(), about["revision"]), indent=1))

@@ -1,5 +1,6 @@
 """Fake clocks and time zones, which make tests independent of the time of day."""
 
+import os
 import time
 from datetime import datetime
 from pathlib import Path
@@ -19,18 +20,23 @@ def parse_clock(text: str) -> datetime:
     return datetime.strptime(text.strip(), CLOCK_FORMAT).replace(tzinfo=UTC)
 
 
+def find_faketime() -> Path | None:
+    folders = [*sorted(Path("/usr/lib").glob("*")), *map(Path, ("/usr/lib64", "/usr/lib", "/usr/local/lib"))]
+    return next(filter(os.path.exists, (folder / "faketime/libfaketimeMT.so.1" for folder in folders)), None)
+
+
 class Clock:
     """A wall clock that processes read from a file through libfaketime. Their monotonic clocks are not affected."""
 
     def __init__(self, file: Path, now: datetime) -> None:
-        libraries = sorted(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-        if not libraries:
-            raise Problem("libfaketime is missing: apt-get install --no-install-recommends libfaketime")
+        library = find_faketime()
+        if not library:
+            raise Problem("libfaketime is missing: install the package of that name")
 
         self.file = file
         self.set(now)
         self.environment = {
-            "LD_PRELOAD": str(libraries[0]),
+            "LD_PRELOAD": str(library),
             "FAKETIME_TIMESTAMP_FILE": str(file),
             "FAKETIME_CACHE_DURATION": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
