@@ -1,5 +1,4 @@
-# See docs/development.md#releases. The jobs run on Debian 12, because a binary that is built on a newer system may need
-# newer libraries than the supported systems have.
+# See docs/development.md#releases.
 name: CI
 
 on:
@@ -33,7 +32,7 @@ jobs:
           - steps: unit
           - steps: pure docs
           - steps: processes
-          - steps: released restore browser chart packages
+          - steps: released restore generated browser chart packages
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm
@@ -49,6 +48,16 @@ jobs:
           cache: test-${{ strategy.job-index }}
       - run: scripts/test ${{ matrix.steps }}
 
+  macos:
+    if: github.event_name != 'schedule'
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: cargo +1.95 check --locked --package quartermaster-standalone
+
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
@@ -63,8 +72,8 @@ jobs:
       - uses: ./.github/actions/prepare
         with: { cache: soak }
       - run: scripts/soak smoke
-        # Debian has no package of it.
-        env: { QM_ALLOW_SKIP: fluent-bit }
+        # Debian has no package of Fluent Bit, and the job `portable` tests the packages.
+        env: { QM_ALLOW_SKIP: "fluent-bit,packages" }
 
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
@@ -83,8 +92,14 @@ jobs:
   # This job uses no cache, so that the packages depend only on the tagged commit.
   package:
     if: github.ref_type == 'tag'
-    needs: [test, advisories]
-    runs-on: ubuntu-latest
+    needs: [test, macos, advisories]
+    strategy:
+      matrix:
+        include:
+          - { name: amd64, runner: ubuntu-latest, flag: --pgo }
+          - { name: arm64, runner: ubuntu-24.04-arm, flag: --pgo }
+          - { name: client, runner: ubuntu-latest, flag: --client }
+    runs-on: ${{ matrix.runner }}
     container:
       image: rust:1.95-bookworm
       options: --init
@@ -96,9 +111,26 @@ jobs:
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add llvm-tools
-      - run: scripts/package --pgo
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none, generate-run-shell: false }
+      - run: scripts/package ${{ matrix.flag }} target/package
       - uses: actions/upload-artifact@v7
         with:
-          name: quartermaster-${{ github.ref_name }}
+          name: quartermaster-${{ github.ref_name }}-${{ matrix.name }}
           path: target/package/
           if-no-files-found: error
+
+  portable:
+    needs: package
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none, generate-run-shell: false }
+      - uses: actions/download-artifact@v7
+      - run: scripts/soak portable --packages quartermaster-*-amd64 --clients quartermaster-*-client

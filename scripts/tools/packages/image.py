@@ -103,7 +103,9 @@ def build(out: Path, *flags: str) -> dict[str, str]:
     """Makes the package first."""
     with tempfile.TemporaryDirectory() as folder:
         # The image has its own libraries, so it does not need the portable toolchain.
-        system("env", "QM_FORMATS=tarball", "QM_TOOLCHAIN=host", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True)
+        system(
+            "env", "QM_FORMATS=tarball", "QM_TOOLCHAIN=host", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True
+        )
         return make(next(Path(folder).glob("*.tar.gz")), out)
 
 

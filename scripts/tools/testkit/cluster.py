@@ -148,6 +148,16 @@ class Cluster(Generic[M]):
             client.install(201, "installed", claims)
         client.check()
 
+    def add_job_user(self) -> dict[str, object]:
+        """Creates a user who may only take seats, and returns the variables with which a command signs in as that user."""
+        node = self.members[0]
+        node.request("POST", "users", {"name": "jobs", "password": PASSWORD, "roles": ["seat_holder"]})
+        token_file = self.home / "jobs.token"
+        local.write_secret(token_file, node.request("POST", "tokens", {"user": "jobs", "label": "tests"}).json()["token"])
+
+        variables = {"QUARTERMASTER_ADDR": node.api, "QUARTERMASTER_TOKEN_FILE": token_file, "QUARTERMASTER_CA": node.ca}
+        return {name: value for name, value in variables.items() if value}
+
     def running(self) -> list[M]:
         return [member for member in self.members if member.daemon]
 

@@ -71,7 +71,7 @@ fn read(path: &Path) -> File {
 }
 
 fn rust_files() -> Vec<File> {
-    ["src", "crates", "tests"].into_iter().flat_map(|folder| files(folder, ".rs")).collect()
+    ["src", "crates", "standalone/src", "tests"].into_iter().flat_map(|folder| files(folder, ".rs")).collect()
 }
 
 /// The files in `src` of every crate that goes into the binary.
