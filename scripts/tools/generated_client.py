@@ -1,6 +1,7 @@
 """Generates a client from a node's OpenAPI document with openapi-python-client, and uses it against that node."""
 
 import importlib
+import io
 import os
 import re
 import sys
@@ -11,7 +12,7 @@ from typing import Any
 
 from testkit import ROOT
 from testkit.checks import expect, expect_equal, say
-from testkit.cluster import Member, start_cluster
+from testkit.cluster import LARGE_LICENSE, Member, start_cluster
 from testkit.process import run
 from testkit.tool import run_main, temp_dir
 
@@ -40,6 +41,7 @@ class Api:
             node.api, token=node.cluster.token, verify_ssl=node.tls(), httpx_args={"trust_env": False}
         )
         self.models = importlib.import_module(f"{PACKAGE}.models")
+        self.types = importlib.import_module(f"{PACKAGE}.types")
 
     def function(self, operation: str) -> Any:
         return importlib.import_module(f"{PACKAGE}.api.default.{operation}").sync_detailed
@@ -54,7 +56,7 @@ def check_licenses(api: Api) -> None:
     [license] = [one for one in api.call("list_licenses").items if one.label == "Solver"]
     expect(any(isinstance(term, api.models.SeatsTerm) and term.count == 1 for term in license.terms), "the term has a type")
 
-    document = api.call("get_license_text", id=license.id)
+    document = api.types.File(io.BytesIO(api.call("get_license_text", id=license.id)))
     api.call("remove_license", id=license.id, status=204)
     expect_equal(api.call("install_license", body=document, status=201).id, license.id, "the installed license")
 
@@ -75,11 +77,11 @@ def check_usage(api: Api) -> None:
     results = api.call("report_usage", body=api.models.Reports(reports)).results
     expect_equal([result.status for result in results], ["accepted"] * 3, "the results of a batch")
     expect_equal(api.call("report_usage", body=reports[0]).results[0].status, "duplicate", "the result of a retry")
-    expect_equal([slave.guid for slave in api.call("list_slaves", name=["a", "c"]).items], ["a", "c"], "the named slaves")
+    expect_equal([slave.slave for slave in api.call("list_slaves", name=["a", "c"]).items], ["a", "c"], "the named slaves")
 
 
 def check_journal(api: Api) -> None:
-    events = [event for record in api.call("list_journal", after=0).items for event in record.events]
+    events = [event for record in api.call("list_journal", after=0).records for event in record.events]
     names = [event.name for event in events if isinstance(event, api.models.ClusterInitializedEvent)]
     expect_equal(names, ["test"], "the cluster's name in the journal")
 
@@ -98,8 +100,7 @@ def check_reads(api: Api, document: dict[str, Any]) -> None:
 
 def main() -> None:
     with temp_dir() as work, start_cluster(work, 1, tls=True) as cluster:
-        cluster.command("license", "issue", "--quota", "1GB")
-        cluster.command("license", "issue", "--seats", "sim=1", "--label", "Solver")
+        cluster.install_licenses(LARGE_LICENSE, {"label": "Solver", "seats": [{"type": "sim", "count": 1}]})
         node = cluster.members[0]
         generate(node, work)
 

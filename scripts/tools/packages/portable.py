@@ -89,7 +89,7 @@ def check_busybox(node: Member, login: Variables, root: Path) -> None:
         (root / "app.log").write_text(content, encoding="utf-8")
         run(*client, "agent", "--state-dir", "/state", "--watch", "/app.log", "--once", env=inside)
     slaves = json.loads(run(*client, "slave", "list", "-o", "json", env=inside).stdout)["items"]
-    expect_equal([one["used_bytes"] for one in slaves if one["guid"] != node.name], [12], "the agent's bytes", show=True)
+    expect_equal([one["used_bytes"] for one in slaves if one["slave"] != node.name], [12], "the agent's bytes", show=True)
 
     result = run(*client, "serve", "--dev", check=False)
     expect(result.returncode == 2 and "full quartermaster package" in result.stderr, f"serve names the package: {result}")

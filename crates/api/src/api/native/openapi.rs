@@ -106,6 +106,8 @@ fn simplify(schema: &mut Value, words: &Map<String, Value>) {
             if let Some(Value::Object(word)) = name.and_then(|name| words.get(name)) {
                 members.remove("$ref");
                 members.extend(word.clone());
+                // The default of a string enum is the fallback for unknown values, which is not valid in a request.
+                members.retain(|key, value| key != "default" || value != "other");
             }
             let Some(forms) = members.remove("oneOf") else { return };
             match nullable_string(&forms) {
