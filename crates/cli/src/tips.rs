@@ -46,7 +46,8 @@ const DESTRUCTIVE_COMMANDS: [&str; 15] = [
 ];
 
 /// Returns `error` with a better tip, or without a harmful one. `arguments` is the command line.
-pub(super) fn correct(error: clap::Error, arguments: &[String]) -> clap::Error {
+#[must_use]
+pub fn correct(error: clap::Error, arguments: &[String]) -> clap::Error {
     if error.kind() == ErrorKind::InvalidSubcommand {
         return correct_command(error, arguments);
     }

@@ -14,20 +14,18 @@ use quartermaster_types::{duration, quantity, text};
 
 use crate::print;
 
-#[cfg(test)]
 thread_local! {
     /// The latest warning of this thread, because a unit test cannot read standard error.
-    pub(crate) static LATEST: std::cell::Cell<Option<String>> = const { std::cell::Cell::new(None) };
+    pub static LATEST: std::cell::Cell<Option<String>> = const { std::cell::Cell::new(None) };
 }
 
 pub(crate) fn warn(message: &str) {
-    #[cfg(test)]
     LATEST.set(Some(message.to_owned()));
     print::say(&format!("warning: {}", print::plain(message)));
 }
 
 /// Parses the duration in a command-line option, and warns if it has no unit.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
+pub fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
     let parsed = duration::parse(text)?;
     if let Some(warning) = duration::missing_unit_warning(text) {
         warn(&warning);
@@ -46,7 +44,7 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, quantity::QuantityError> {
 
 /// Warns about a settings file without any content, such as a failed download leaves. Comments count as content, because
 /// the packaged files consist of them.
-pub(crate) fn empty_file(path: Option<&Path>) {
+pub fn empty_file(path: Option<&Path>) {
     // A pipe cannot be read twice.
     if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty()))
     {

@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_api::fields::pointer;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
+use quartermaster_common::fields::pointer;
 use quartermaster_types::duration::millis;
 use quartermaster_types::quantity;
 use serde_json::Value;
@@ -305,11 +305,7 @@ impl SeatCommand {
                 let proof = as_holder(context, &client, request).await?.text() + "\n";
                 file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
             }
-            SeatCommand::History { name, period } => {
-                let request =
-                    period.add_to(Request::get(["seats", &name, "history"]), &context.client.connect()?).await?;
-                out.if_empty("no seat usage found in this period").list(&fetch(context, request).await?, &DAYS)
-            }
+            SeatCommand::History { name, period } => history(context, &name, &period).await,
         }
     }
 }
@@ -360,6 +356,12 @@ async fn as_holder(context: &Context, client: &Client, request: Request) -> Resu
         }
         other => other.into(),
     })
+}
+
+async fn history(context: &Context, name: &str, period: &PeriodOptions) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let request = period.add_to(Request::get(["seats", name, "history"]), &client).await?;
+    context.out.if_empty("no seat usage found in this period").list(&client.send(request).await?.json()?, &DAYS)
 }
 
 async fn fetch(context: &Context, request: Request) -> Result<Value, Failure> {

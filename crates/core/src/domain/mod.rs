@@ -150,9 +150,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         }
         Event::PoolOwnerSet { pool, owner } => pool_owner::assigned(state, pool, owner.as_ref()),
         Event::PoolDeleted { name } => pool::deleted(state, name),
-        Event::ReportCounted(report) => {
-            usage::apply::apply_reports(state, &[report.into()]);
-        }
+        Event::ReportCounted(report) => usage::apply::apply_reports(state, &[report.into()]),
         Event::GapClosed { slave, epoch, range } => usage::apply::gap_closed(state, slave, epoch, *range),
         Event::EpochClosed { slave, epoch } => usage::apply::epoch_closed(state, slave, epoch),
         Event::DayClosed(closed) => day_closed(state, closed),
