@@ -8,8 +8,8 @@ use crate::Cli;
 use crate::tests::subcommands;
 
 /// Numeric arguments that replace no stored amount, so `+2` cannot be mistaken for an increment.
-const MAY_HAVE_A_SIGN: &str = "after api_port before cost limit lines max_requeues node peer_port replay \
-    requeue_on seq sequence top within workers";
+const MAY_HAVE_A_SIGN: &str = "after api_port before cost limit lines max_requeues node peer_port probe_port \
+    replay requeue_on scan_interval_ms seq sequence spool_bytes top within workers";
 
 const LIKELY_VERBS: &str = "add change copy deploy describe detail disable display edit enable extend find format get \
     info install logs modify move new read refresh register reload rename renew replace reset resize restart resume \

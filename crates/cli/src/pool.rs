@@ -155,7 +155,7 @@ pub(super) const FIELDS: [Field; 19] = [
     ("Near at", "/gate/near_at", Kind::Plain),
     ("Close at", "/gate/close_at", Kind::Plain),
     ("Opened until", "/gate/open_until", Kind::Time),
-    ("Used after adjustments", pointer!(Pool.adjusted_bytes), Kind::Bytes),
+    ("Adjusted usage", pointer!(Pool.adjusted_bytes), Kind::Bytes),
 ];
 
 impl PoolCommand {

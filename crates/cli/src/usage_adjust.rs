@@ -9,7 +9,7 @@ use super::{Context, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs were counted'
+  quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
 
 --reason is required. An adjustment replaces the previous one for the same day, pool and index.";

@@ -16,7 +16,7 @@ from testkit.web import Response
 
 from released import exits, pair, questions, rules_8, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import CORRECTED_RELEASES, add_bound_types, correct_defaults, correct_metrics, corrected
+from released.corrections import CORRECTED_RELEASES, correct_accounting, correct_defaults, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
 
@@ -54,9 +54,9 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
     correct_defaults(promised["commands"])
-    if fixtures.name == "1158ab4":
+    if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
-            add_bound_types(one)
+            correct_accounting(one)
     if fixtures.name in CORRECTED_RELEASES:
         asked = [corrected(one) for one in asked]
         correct_metrics(promised["metrics"])
@@ -125,6 +125,9 @@ def changes(one: questions.Question, response: Response) -> Iterator[Difference]
     is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
     if is_native and "json" in one["kind"]:
         old, new = without_wording(old), without_wording(new)
+    if "text/csv" in one["kind"]:
+        # New columns go at the end.
+        new = [next((row for row in old if line.startswith(f"{row},")), line) for line in new]
     texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
     yield from lost_lines(old, new) if texts else differences(old, new)
 

@@ -15,6 +15,9 @@ NO_LOSS = ("license This year (", "license Ends on the third day (", "License Sp
 VAGUE = ": what it gave counts no more"
 """The end of messages that now say what dropped."""
 
+SKIPPED_DAYS = 6
+"""The days of the recorded statements on which the cluster never ran, according to their own notes."""
+
 REWORDED_ERRORS = {
     r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
     r"\(the right (\w+)\)": r"(requires the `\1` right)",
@@ -76,16 +79,47 @@ def correct_defaults(commands: dict[str, Any]) -> None:
         commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
-def add_bound_types(one: Question) -> None:
-    """Adds the demand for bound types to a renewal view of 0.4, and the note on what they omit to a statement."""
+def correct_accounting(one: Question) -> None:
+    """Corrects the views that took the days on which a fixture's cluster never ran for idle ones."""
     view = one["answer"]
-    if not one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")) or "seat_types" not in view:
+    if one["status"] != 200:
         return
-    if "licenses" in view:
-        view["seat_types"] += [{"type": name, "never_used": None} for name in ("cad", "sim")]
-        view["seat_types"].sort(key=lambda demand: demand["type"])
-    elif any(seats["type"] == "sim" for seats in view["seat_types"]):
-        view["notes"].insert(1, VARIES)
+
+    if one["path"].startswith("/api/v1/usage/top?"):
+        for row in view["rows"]:
+            row.update(average_bytes=VARIES, before_bytes=None)
+    elif one["path"] == "/api/v1/attention":
+        # Usage above a quota is now rounded up.
+        for item in view["items"]:
+            item["text"] = item["text"].replace("20.1 KB of", "20.2 KB of").replace("60 MB of", "60.1 MB of")
+    elif one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")):
+        if isinstance(view, list):
+            one["answer"] = [corrected_row(row) for row in view]
+        else:
+            correct_period(view)
+
+
+def correct_period(view: dict[str, Any]) -> None:
+    view["notes"] = VARIES
+    if coverage := view["volume_coverage"]:
+        coverage.update(days=coverage["days"] - SKIPPED_DAYS, complete=False)
+    if "licenses" not in view:
+        return
+
+    for stack in view["stacks"]:
+        stack["idle_days"] -= SKIPPED_DAYS
+    # A type with denials is no longer said to cover its demand, and bound types are included.
+    for demand in view["seat_types"]:
+        if demand["true_denials"]:
+            demand["text"] = VARIES
+    view["seat_types"] += [{"type": name, "never_used": None} for name in ("cad", "sim")]
+    view["seat_types"].sort(key=lambda demand: demand["type"])
+
+
+def corrected_row(row: str) -> str:
+    if ',"stack",' in row:
+        row = re.sub(r"\d+(?=,{7}$)", lambda idle: str(int(idle[0]) - SKIPPED_DAYS), row)
+    return re.sub(r',true,(?="pool"|"stack")', ",false,", row)
 
 
 def unshared(page: Any) -> Any:

@@ -38,6 +38,7 @@ LATER = 10
 NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
 DIFFERS = [
+    (r"/api/v1/(usage/days|seats/.*/history).*", r".*\.states?", "the rest of the backup's day is unknown"),
     (r"/api/v1/pools.*", r".*\.gate", "the restored cluster has the newest rules, under which pools have gates"),
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
     (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has gone on"),

@@ -26,7 +26,7 @@ async fn with_typo() -> Estate {
     let estate = Estate::new();
     estate.pool("web", 100, "s1").await;
     estate.reporter("ann", Some("s1")).await;
-    estate.ask(201, "PUT user-groups/team", json!({"roles": [], "members": ["ann"]})).await;
+    estate.ask(200, "PUT user-groups/team", json!({"roles": [], "members": ["ann"]})).await;
     estate.ask(200, "PATCH pools/web", json!({"owner": "team"})).await;
     estate.report_rows("s1", json!([{"bytes": 8_000, "index": "shop"}])).await;
     estate.report_rows("s2", json!([{"bytes": 24, "index": "main"}])).await;

@@ -177,3 +177,13 @@ async fn setting_time_back_keeps_seat_time_and_corrects_its_dates() {
     estate.at(DAY + 3 * HOUR);
     assert_eq!(held("from=2026-11-23").await, 4 * HOUR);
 }
+
+#[tokio::test]
+async fn days_without_data_do_not_lower_an_average() {
+    let estate = Estate::new();
+    for (day, bytes) in [(0, 90), (2, 30), (3, 0), (4, 1)] {
+        estate.at(day * DAY);
+        estate.report("s1", bytes).await;
+    }
+    assert_eq!(estate.get("usage/top").await["rows"][0]["average_bytes"], 40);
+}

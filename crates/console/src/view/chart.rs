@@ -72,6 +72,13 @@ impl Unit {
         }
     }
 
+    fn limit_cell(self, limit: u64) -> Cell {
+        match self {
+            Unit::Bytes => Cell::quota(limit),
+            Unit::Seats => Cell::number(limit),
+        }
+    }
+
     /// Returns the label of the limit line and the factor between successive units.
     const fn limit_and_base(self) -> (&'static str, u64) {
         match self {
@@ -139,7 +146,7 @@ fn numbers(unit: Unit, series: &[String], bars: &[Bar]) -> Table {
     let limit = bars.iter().any(|bar| bar.limit.is_some()).then_some(unit.limit_and_base().0);
     let heads: Vec<&str> = ["When"].into_iter().chain(series.iter().map(String::as_str)).chain(limit).collect();
     let row = |bar: &Bar| {
-        let limit = bar.limit.map_or_else(|| Cell::figure(""), |limit| unit.cell(limit));
+        let limit = bar.limit.map_or_else(|| Cell::figure(""), |limit| unit.limit_cell(limit));
         let values = bar.parts.iter().map(|value| unit.cell(*value));
         [Cell::text(&bar.names.0)].into_iter().chain(values).chain([limit]).collect()
     };

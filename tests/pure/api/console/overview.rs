@@ -117,20 +117,20 @@ async fn presets_select_the_period_of_each_chart() {
     desk.api("POST", "sessions", json!({"type": "review"})).await;
     for target in ["usage?by=pool", "pool?name=web", "seat-type?name=review"] {
         let show = async |period: &str| desk.get(&format!("/ui/{target}&period={period}")).await;
-        let month = show("unknown").await;
-        month.is(200, "aria-current=\"true\">30 days");
-        month.is(200, "period=365d#period\">1 year");
+        let month = show("").await;
+        month.is(200, "aria-current=\"true\">Recent");
+        month.is(200, "period=last-365-days#period\">1 year");
         assert!(month.charted_days()[0] >= "11-28", "{target}");
         let [first, last] = show("90d").await.charted_days().map(str::to_owned);
-        assert!(first.as_str() <= "11-22" && last == "12-27", "{target}: {first} to {last}");
+        assert!(first.as_str() <= "11-22" && last.as_str() < "12-27", "{target}: {first} to {last}");
         let november = show("last-month").await;
         november.is(200, "aria-current=\"true\">Last month");
         assert!(november.charted_days().iter().all(|day| day.starts_with("11-")), "{target}");
     }
     desk.get("/ui/slave?name=web-1&period=7d").await.is(200, "aria-current=\"true\">7 days");
     desk.get("/ui/seat-type?name=review").await.is(200, "at most 1 of 1");
-    let dates = desk.get("/ui/usage?from=2026-12-01").await;
-    dates.is(200, "href=\"/ui/usage?period=7d#period\"");
+    let dates = desk.get("/ui/usage?from=2026-12-02").await;
+    dates.is(200, "href=\"/ui/usage?period=last-7-days#period\"");
     assert!(!dates.text.contains("aria-current=\"true\""));
 }
 

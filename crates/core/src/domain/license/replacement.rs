@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Format, License, LicenseId, in_force};
+use super::{License, LicenseId, in_force};
 use crate::domain::event::Event;
 use crate::domain::evolve;
 use crate::domain::name::{check_range, hex};
@@ -55,7 +55,7 @@ pub(in crate::domain) fn decide(
         let deletions = super::pool_deletions(&draft.state, old);
         draft.apply(deletions);
 
-        if in_force::in_force(&draft.state, Format::Elastic).is_none() {
+        if in_force::product_of(old).is_some_and(|product| in_force::in_force(&draft.state, product).is_none()) {
             draft.apply(in_force::fall_back(state, old));
         }
     }
