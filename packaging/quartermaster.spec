@@ -11,6 +11,7 @@ Release: 1
 Summary: High-availability license master
 License: Apache-2.0
 Recommends: ca-certificates, tzdata
+Requires: glibc >= 2.28
 Requires(post): /usr/bin/systemd-sysusers
 
 %description

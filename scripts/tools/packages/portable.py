@@ -32,19 +32,18 @@ def unpack(tarball: Path, folder: Path) -> Path:
     return folder
 
 
-def old_glibc(version: str) -> list[object]:
-    """Returns a command that runs a program with the loader and the libraries of this version."""
-    prefix = Path(f"{os.environ['QM_GLIBC']}-{version}")
+def old_glibc() -> list[object]:
+    """Returns a command that runs a program with the loader and the libraries of glibc 2.28."""
+    prefix = Path(os.environ["QM_GLIBC"])
     libraries = prefix / "x86_64-conda-linux-gnu/sysroot/lib64"
-    return [libraries / f"ld-{version}.so", "--library-path", f"{libraries}:{prefix}/lib"]
+    return [libraries / "ld-2.28.so", "--library-path", f"{libraries}:{prefix}/lib"]
 
 
 def check_node(node: Member, work: Path) -> None:
     # The loader would reject this file, so the node starts only if it does not look for libstdc++ at all.
     (work / "libstdc++.so.6").touch()
     systems: dict[str, list[object]] = {
-        "on glibc 2.17": old_glibc("2.17"),
-        "on glibc 2.28": old_glibc("2.28"),
+        "on glibc 2.28": old_glibc(),
         "on a baseline CPU": [*BASELINE_CPU],
         "with an unusable libstdc++": ["env", f"LD_LIBRARY_PATH={work}"],
     }
