@@ -71,7 +71,7 @@ pub(super) struct ReportArgs {
     /// Pool to charge the usage to
     #[arg(long)]
     pool: Option<String>,
-    /// Time of the usage, in RFC 3339 format [default: now]
+    /// Time of the usage, in RFC 3339 format; required with --report-id [default: now]
     #[arg(long)]
     time: Option<String>,
     /// Amount of data, such as 120MB

@@ -55,6 +55,10 @@ async fn an_adjustment_corrects_gates_and_bills_but_no_warning() {
     );
     assert!(rows[3].ends_with(r#"2026-11-22,"shop",-7992,"'=typo""#), "{rows:?}");
 
+    // Without the index, these would subtract twice, or remove nothing.
+    for bytes in [-1, 0] {
+        assert_eq!(adjust(&estate, "admin", json!({"day": "2026-11-22", "pool": "web", "bytes": bytes})).await, 400);
+    }
     assert_eq!(adjust(&estate, "admin", of_web(0)).await, 204);
     assert_eq!(estate.get(&format!("statement?{FIRST_DAY}")).await["used_bytes"], 8_024);
 }
@@ -77,6 +81,12 @@ async fn invalid_adjustments_are_refused() {
         let mut body = of_web(-25);
         body[field] = value;
         assert_eq!(adjust(&estate, "admin", body).await, status, "{field}");
+    }
+
+    // Two pools cannot both subtract the same bytes of an index.
+    for (pool, status) in [(REST, 204), ("web", 400)] {
+        let body = json!({"day": "2026-11-22", "pool": pool, "index": "main", "bytes": -24});
+        assert_eq!(adjust(&estate, "admin", body).await, status);
     }
 }
 

@@ -103,10 +103,20 @@ impl<'a> Breakdown<'a> {
     /// Returns the reported totals of a day, if they are kept for this grouping.
     #[must_use]
     pub fn reported_totals(self, day: Day) -> Option<DayTotals> {
-        match totals_on(self.state, day) {
-            None if self.is_archived() => Some(with_volume(DayTotals::default(), volume::on(self.state, day)?)),
-            retained => retained,
+        let retained = totals_on(self.state, day);
+        if retained.is_some() || !self.is_archived() {
+            return retained;
         }
+
+        // A map of thousands of pools for each day of a year is slow to build, so it has only those that are needed.
+        let mut volume = volume::on(self.state, day)?;
+        let bytes = volume.bytes();
+        if !self.is_adjusted(day) {
+            volume.pools.retain(|used| {
+                self.by == By::Pool && self.pools.is_none_or(|pools| pools.binary_search(&used.pool).is_ok())
+            });
+        }
+        Some(DayTotals { bytes, ..with_volume(DayTotals::default(), volume) })
     }
 
     /// Like [`Breakdown::reported_totals`], but includes the adjustments of pools and stacks.

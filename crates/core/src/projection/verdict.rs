@@ -86,6 +86,9 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
         findings.peak += ", including the unused quota of fixed-size pools";
     }
 
+    let gated = days.iter().rfind(|one| past.records.on(one.day).iter().any(|record| record.gated.contains(stack)));
+    findings.doubt = gated.map(|one| format!("A gate was closed on {}, so demand may have been higher", one.day));
+
     let with_unpooled = days.iter().map(|day| day.needed.saturating_add(day.unpooled)).max().unwrap_or(0);
     if with_unpooled > quota.max(peak.needed) {
         findings.doubt = Some(format!("With the slaves that were in no pool, {} was needed", at_least(with_unpooled)));

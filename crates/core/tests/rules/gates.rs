@@ -18,6 +18,9 @@ use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::projection::demand::Past;
+use quartermaster_core::projection::statement::Period;
+use quartermaster_core::projection::verdict::of_quota;
 use quartermaster_testkit::world::{DAY_MS, World, system};
 
 use crate::golden::golden_lines;
@@ -149,5 +152,20 @@ proptest! {
             replayed.replay(stored.bytes.clone()).unwrap();
         }
         prop_assert!(replayed.state == world.ledger.state);
+    }
+}
+
+#[test]
+fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
+    let mut world = World::licensed(100);
+    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    world.run(world.admin(), create());
+
+    for (gate, expected) in [(GateState::Near, "enough"), (GateState::Closed, "unknown")] {
+        world.run(world.admin(), check_in("h", gate));
+        world.pass();
+        let today = world.ledger.state.calendar.today;
+        let past = Past::new(&world.ledger.state, Period { from: today, to: today });
+        assert_eq!(of_quota(&past, "enterprise", 100).result.as_str(), expected);
     }
 }

@@ -108,7 +108,12 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
 
     let others = of_pool(state, day, pool).filter(|other| other.target != target);
     let total = others.map(|other| other.bytes).fold(bytes, i64::saturating_add);
-    check_range("the bytes to subtract from that day", total.min(0).unsigned_abs(), 0, reported.bytes_of(pool))?;
+    check_range(
+        "the bytes that all adjustments subtract from this pool and day",
+        total.min(0).unsigned_abs(),
+        0,
+        reported.bytes_of(pool),
+    )?;
 
     let all = &state.accounting.adjustments;
     if bytes != 0 && all.len() >= MAX_ADJUSTMENTS && !all.contains_key(&target) {

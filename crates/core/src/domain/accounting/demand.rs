@@ -25,6 +25,8 @@ pub struct DayDemand {
     pub set_aside: Map<PoolUid, u64>,
     /// The sources that were read throughout the day.
     pub watched: Set<Name>,
+    /// The stacks in which a closed gate held usage back.
+    pub gated: Set<Name>,
 }
 
 /// The demand for one seat type on one day.
@@ -163,6 +165,12 @@ pub(in crate::domain) fn pool_ending(state: &mut State, name: &Name) {
     if let Some(bytes) = set_aside(state).remove(&uid) {
         update(state, |open| _ = open.day.set_aside.insert(uid, bytes));
     }
+}
+
+/// Records that a pool's gate has closed.
+pub(in crate::domain) fn gate_closed(state: &mut State, pool: &Name) {
+    let Some(stack) = state.pools.by_name.get(pool).map(|pool| pool.stack.clone()) else { return };
+    update(state, |open| _ = open.day.gated.insert(stack));
 }
 
 /// Detects a gap in a source's readings. Must be called before a new reading is applied.

@@ -198,6 +198,10 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Res
 }
 
 pub(super) fn evolve(state: &mut State, event: &GateEvent) {
+    if let GateEvent::Changed { pool, state: GateState::Closed, .. } = event {
+        super::accounting::demand::gate_closed(state, pool);
+    }
+
     let gates = Arc::make_mut(&mut state.gates);
     match event.clone() {
         GateEvent::Configured { pool, policy } if policy == GatePolicy::default() => _ = gates.policies.remove(&pool),

@@ -63,6 +63,12 @@ pub(super) fn states(state: &State, period: Period, state_of: impl Fn(Day) -> Da
     days.chunk_by(|one, next| one.1 == next.1).map(range).collect()
 }
 
+/// Returns a note if some of a period's days still accept late reports.
+pub(super) fn late_reports_note(state: &State, period: Period) -> Option<String> {
+    let first = state.calendar.oldest().max(period.from);
+    (first <= period.to).then(|| format!("Late usage reports can still add volume to the days from {first}."))
+}
+
 pub(super) fn count(items: usize) -> u32 {
     u32::try_from(items).unwrap_or(u32::MAX)
 }

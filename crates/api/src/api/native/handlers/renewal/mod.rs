@@ -5,6 +5,7 @@ mod licenses;
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
@@ -35,7 +36,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
     let mut gaps = Gaps::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
-    let renewals = Renewals {
+    let mut renewals = Renewals {
         within_days,
         from: period.from.into(),
         to: period.to.into(),
@@ -47,6 +48,13 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         seat_types: types.iter().map(|name| seat_demand(&past, name, &past.levels(name))).collect(),
         stacks: past.stacks.iter().map(|(id, days)| volume_demand(&past, id, days)).collect(),
     };
+
+    if !past.stacks.is_empty() {
+        renewals.notes.extend(period::late_reports_note(state, period));
+    }
+    if adjustment::between(state, period.from, period.to).next().is_some() {
+        renewals.notes.push("The volume includes adjustments, but warnings follow what was reported.".to_owned());
+    }
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }
 

@@ -11,6 +11,7 @@ use quartermaster_core::projection::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
 
 use super::super::adjustment::view;
+use super::super::period::late_reports_note;
 use super::super::{missing, owned};
 use super::{Call, Gaps, Query, Result, shares};
 use crate::api::native::schema::{Statement, StatementIndex, StatementPool, UsageAdjustment};
@@ -42,12 +43,8 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
     }
 
     let notes = &mut statement.notes;
-    let oldest = state.calendar.oldest();
-    if !rows.is_empty() && period.to >= oldest {
-        notes.push(format!(
-            "Late usage reports can still add volume to the days from {}.",
-            oldest.max(query.period.from)
-        ));
+    if !rows.is_empty() {
+        notes.extend(late_reports_note(state, query.period));
     }
     let for_seats = "To split it by seat time, choose a seat type.";
     if query.cost.is_some() && rows.iter().all(|(_, cost)| cost.is_none()) {
