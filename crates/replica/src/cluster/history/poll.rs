@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::local;
 use crate::node::shared::Shared;
-use crate::peers::history::{Conflict, SUMMARY_MESSAGES, Summary, index};
+use crate::peers::history::{Conflict, SUMMARY_MESSAGES, Summary};
 use crate::peers::messages::{PeerCall, PeerReply};
 
 /// Pause between two rounds of comparisons.
@@ -80,6 +80,7 @@ async fn compare_with_old_version(shared: &Arc<Shared>, node: u64, deadline: Ins
 async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) -> Option<BTreeSet<u64>> {
     let check = shared.peers.history();
     let membership = Arc::clone(&shared.published.newest().membership);
+    let own = local::applied(shared);
 
     for (&node, opponent) in summaries {
         if !check.has_diverged(node) {
@@ -91,10 +92,8 @@ async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) 
             let call = PeerCall::Includes(Box::new(opponent.applied));
             let reply = shared.peers.call(node, call, Instant::now() + TIMEOUT).await;
 
-            // The opponent may be a leader that lacks this node's last entries, but has applied nothing else yet.
-            // Nodes on both sides then include its position, and only those that lack the entries are on its side.
-            let lacks_entries = index(summary.last_log) <= index(opponent.last_log);
-            let is_opposed = reply == Ok(PeerReply::Includes(true)) && (check.has_diverged(node) || lacks_entries);
+            let is_opposed = reply == Ok(PeerReply::Includes(true))
+                && (check.has_diverged(node) || summary.sides_with(opponent, &own));
             is_opposed.then_some(node)
         });
         let side: BTreeSet<u64> = join_all(requests).await.into_iter().flatten().collect();

@@ -80,6 +80,15 @@ impl Summary {
         log_went_back(self.vote.as_ref(), last.as_ref(), acknowledged)
     }
 
+    /// Returns true if this node follows the same leader as `opponent`, and lacks what a third node has `applied`.
+    ///
+    /// The opponent may have applied nothing of its own yet. Nodes on both sides of the conflict then include its
+    /// position, so that alone does not show which side they are on.
+    pub(crate) fn sides_with(&self, opponent: &Summary, applied: &Applied) -> bool {
+        let end = index(self.last_log);
+        self.vote == opponent.vote && end <= index(opponent.last_log) && end < index(applied.log)
+    }
+
     /// Returns true if Raft guarantees that this node's log holds everything that the other node had applied earlier.
     pub(crate) fn must_hold_entries_of(&self, earlier: &Summary) -> bool {
         self.leads && self.vote.zip(earlier.vote).is_some_and(|(own, other)| own.leader_id >= other.leader_id)
@@ -110,6 +119,20 @@ mod tests {
         ] {
             assert_eq!([own.contradicts(&other), other.contradicts(&own)], [expected; 2], "{case}");
         }
+    }
+
+    #[test]
+    fn a_short_log_alone_does_not_put_a_node_on_the_opponents_side() {
+        let node = |leader, end| Summary {
+            vote: Some(Vote::new_committed(3, leader)),
+            last_log: applied(2, end, 0, 0).log,
+            ..Summary::default()
+        };
+        let own = applied(2, 10, 5, 1);
+
+        assert!(node(2, 8).sides_with(&node(2, 8), &own));
+        assert!(!node(2, 10).sides_with(&node(2, 20), &own), "it may have all of this node's entries");
+        assert!(!node(1, 8).sides_with(&node(2, 20), &own), "it follows another leader");
     }
 
     #[test]
