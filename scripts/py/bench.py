@@ -6,6 +6,8 @@ of 1, 8 and 64 connections counts, on a new cluster for each row. Batches of 100
 100 puts with the same content. The generator takes no core from a server that runs (the kernel's batch policy), as
 clients on machines of their own do not. Our requests carry a bearer token and are checked as always; etcd runs without
 authentication. Both sides sync before they acknowledge.
+
+`scripts/bench cross-check` repeats the main rows with wrk and h2load.
 """
 
 import argparse
@@ -41,6 +43,8 @@ PAIRS = [
 ]
 # Measured only with --only.
 MORE_PAIRS = [("pool edit, leader", "edit", "native-put", 0, 64), ("login and logout, leader", "seat", "native-put", 0, 64)]
+MORE_PAIRS += [("new connection, leader", "connect", "native-connect", 0, 64)]
+MORE_PAIRS += [("handover, leader", "handover", "native-lock", 0, 1_001)]
 ETCD_CONNECTIONS = [1, 8, 64]
 # Lets one side finish its writing before the other is measured.
 SETTLE_SECONDS = 0.3
@@ -59,7 +63,7 @@ def arguments():
     parser.add_argument("--rounds", type=int, help="how often everything is measured (default: 3; quick: 1)")
     parser.add_argument("--seconds", type=float, help="that each go is measured (default: 2; quick: 1)")
     parser.add_argument("--connections", help="requests under way for every pair, such as 1,16,64,256")
-    parser.add_argument("--only", help="pairs whose name contains this word, such as report, read, edit or login")
+    parser.add_argument("--only", help="pairs whose name contains this word, such as report, read, edit, login, connection or handover")
     parser.add_argument("--no-etcd", action="store_true", help="only our side: to try something out")
     parser.add_argument("--no-checks", action="store_true", help="skip the strace step and the server that does nothing")
     parser.add_argument("--slaves", type=int, default=1_000, help="that the requests are spread over (default: 1000)")
@@ -99,6 +103,7 @@ class Ours:
         self.pools = 0
         api.close()
         builder.seats("bench", SEATS)
+        builder.seats("bench-handover", 1)
         self.bytes = 0
 
     def need_pools(self):
@@ -188,6 +193,8 @@ class Bench:
         command += ["--fill"] if is_ours or work == "native-range" else []
         command += ["--connections", str(connections), "--measure", f"{(seconds or self.options.seconds) * 1000:.0f}ms"]
         command += ["--run", str(self.run), "--slaves", str(slaves)]
+        # All clients must have joined the queue before the measurement starts.
+        command += ["--warm-up", "4s"] if work in ("handover", "native-lock") else []
         for node in nodes:
             command += ["--watch", str(node["pid"])]
         command += ["--token-file", str(system.token_file)] if is_ours else []

@@ -28,6 +28,10 @@ pub(crate) enum Work {
     Read,
     /// Take a seat of type bench, then return it with the seat's token
     Seat,
+    /// One usage report on a new connection, without TLS session resumption
+    Connect,
+    /// Wait in the queue for a seat of type bench-handover, then return it
+    Handover,
     /// etcd JSON gateway: put one usage report
     Put,
     /// etcd JSON gateway: a linearizable read of one key
@@ -38,6 +42,10 @@ pub(crate) enum Work {
     NativeRange,
     /// etcd gRPC: a transaction with 100 puts
     NativeTxn,
+    /// etcd gRPC: one put on a new connection, without TLS session resumption
+    NativeConnect,
+    /// etcd gRPC: wait for a lock, then release it
+    NativeLock,
 }
 
 impl Work {
@@ -45,34 +53,40 @@ impl Work {
     pub(super) const fn writes(self) -> u64 {
         match self {
             Work::Report | Work::Edit | Work::Seat | Work::Put | Work::NativePut => 1,
+            Work::Connect | Work::Handover | Work::NativeConnect | Work::NativeLock => 1,
             Work::Batch | Work::NativeTxn => BATCH,
             Work::Read | Work::Range | Work::NativeRange => 0,
         }
     }
 
     pub(super) const fn reports(self) -> bool {
-        matches!(self, Work::Report | Work::Batch)
+        matches!(self, Work::Report | Work::Batch | Work::Connect)
     }
 
     pub(super) const fn is_grpc(self) -> bool {
-        matches!(self, Work::NativePut | Work::NativeRange | Work::NativeTxn)
+        matches!(self, Work::NativePut | Work::NativeRange | Work::NativeTxn | Work::NativeConnect | Work::NativeLock)
+    }
+
+    pub(super) const fn takes_seat(self) -> bool {
+        matches!(self, Work::Seat | Work::Handover)
     }
 
     /// The HTTP status of a successful request.
     pub(super) const fn success(self) -> u16 {
-        if matches!(self, Work::Seat) { 204 } else { 200 }
+        if self.takes_seat() { 204 } else { 200 }
     }
 
     /// Method and path. A path that ends with `/` or `-` is completed with a name in each request.
     pub(super) const fn target(self) -> (&'static str, &'static str) {
         match self {
-            Work::Report | Work::Batch => ("POST", "/api/v1/usage"),
+            Work::Report | Work::Batch | Work::Connect => ("POST", "/api/v1/usage"),
             Work::Edit => ("PATCH", "/api/v1/pools/bench-"),
             Work::Read => ("GET", "/api/v1/slaves/"),
-            Work::Seat => ("POST", "/api/v1/sessions"),
+            Work::Seat | Work::Handover => ("POST", "/api/v1/sessions"),
             Work::Put => ("POST", "/v3/kv/put"),
             Work::Range => ("POST", "/v3/kv/range"),
-            Work::NativePut => ("POST", "/etcdserverpb.KV/Put"),
+            Work::NativeLock => ("POST", "/v3lockpb.Lock/Lock"),
+            Work::NativePut | Work::NativeConnect => ("POST", "/etcdserverpb.KV/Put"),
             Work::NativeRange => ("POST", "/etcdserverpb.KV/Range"),
             Work::NativeTxn => ("POST", "/etcdserverpb.KV/Txn"),
         }

@@ -7,6 +7,7 @@
 
 pub(crate) mod command;
 mod fleet;
+mod handover;
 mod message;
 mod native;
 mod wire;
@@ -76,7 +77,7 @@ pub(crate) struct Outcome {
     pub connections: usize,
     /// Duration of the measurement.
     pub seconds: f64,
-    /// Requests that started and ended within the measurement.
+    /// Requests that completed within the measurement.
     pub requests: u64,
     /// Measured requests per second.
     pub per_second: f64,
@@ -122,6 +123,8 @@ pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
     if plan.work == Work::NativeTxn && plan.slaves / message::BATCH < plan.connections as u64 {
         return Err(BenchError(format!("a transaction requires {} slaves per connection", message::BATCH)));
     }
+    quartermaster_system::open_files::raise_limit();
+
     let plan = Arc::new(plan);
     let mut workers = connect(&plan).await?;
     if plan.fill {

@@ -21,8 +21,7 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) async fn connect(plan: &Plan) -> Result<Caller, BenchError> {
-        let uri = format!("{}{}", plan.url.trim_end_matches('/'), plan.work.target().1);
-        let uri = uri.parse().map_err(|error| BenchError::new(&uri, error))?;
+        let uri = method_uri(plan, plan.work.target().1)?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         let connected = builder.handshake(wire::connect(plan, b"h2").await?).await;
@@ -31,8 +30,17 @@ impl Caller {
         Ok(Caller { requests, uri })
     }
 
+    /// Returns a caller of another method on the same connection.
+    pub(super) fn with_method(&self, plan: &Plan, path: &str) -> Result<Caller, BenchError> {
+        Ok(Caller { requests: self.requests.clone(), uri: method_uri(plan, path)? })
+    }
+
     /// Makes one call. Returns 200, or 500 and gRPC's error text.
-    pub(super) async fn call(&self, message: &[u8]) -> Result<(u16, Vec<u8>), h2::Error> {
+    pub(super) async fn call(&self, message: &[u8]) -> Result<(u16, Vec<u8>), BenchError> {
+        self.exchange(message).await.map_err(|error| BenchError::new("gRPC", error))
+    }
+
+    async fn exchange(&self, message: &[u8]) -> Result<(u16, Vec<u8>), h2::Error> {
         let request =
             Request::post(self.uri.clone()).header("content-type", "application/grpc").header("te", "trailers");
         let request = request.body(()).expect("constant headers are valid");
@@ -49,6 +57,11 @@ impl Caller {
             _ => (500, end.get("grpc-message").map(|text| text.as_bytes().to_vec()).unwrap_or_default()),
         })
     }
+}
+
+fn method_uri(plan: &Plan, path: &str) -> Result<Uri, BenchError> {
+    let uri = format!("{}{path}", plan.url.trim_end_matches('/'));
+    uri.parse().map_err(|error| BenchError::new(&uri, error))
 }
 
 /// Writes a request with its prefix. `next` returns the slave and the sequence of each key.
@@ -80,20 +93,41 @@ pub(super) fn message(to: &mut Vec<u8>, work: Work, run: u32, mut next: impl FnM
     } else {
         key(to);
     }
-    let length = u32::try_from(to.len() - PREFIX_BYTES).unwrap_or(u32::MAX);
-    to[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+    write_prefix(to);
+}
+
+/// Returns a request with its prefix and the fields that `write` appends.
+pub(super) fn framed(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut request = vec![0; PREFIX_BYTES];
+    write(&mut request);
+    write_prefix(&mut request);
+    request
+}
+
+fn write_prefix(request: &mut [u8]) {
+    let length = u32::try_from(request.len() - PREFIX_BYTES).unwrap_or(u32::MAX);
+    request[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
 }
 
 /// Appends a bytes field in protocol buffers encoding.
-fn field(message: &mut Vec<u8>, number: u8, bytes: &[u8]) {
+pub(super) fn field(message: &mut Vec<u8>, number: u8, bytes: &[u8]) {
     message.push(number << 3 | 2);
-    let mut length = bytes.len();
-    while length >= 0x80 {
-        message.push(u8::try_from(length & 0x7f).unwrap_or_default() | 0x80);
-        length >>= 7;
-    }
-    message.push(u8::try_from(length).unwrap_or_default());
+    varint(message, bytes.len() as u64);
     message.extend_from_slice(bytes);
+}
+
+/// Appends an integer field in protocol buffers encoding.
+pub(super) fn integer_field(message: &mut Vec<u8>, number: u8, value: u64) {
+    message.push(number << 3);
+    varint(message, value);
+}
+
+fn varint(message: &mut Vec<u8>, mut value: u64) {
+    while value >= 0x80 {
+        message.push(u8::try_from(value & 0x7f).unwrap_or_default() | 0x80);
+        value >>= 7;
+    }
+    message.push(u8::try_from(value).unwrap_or_default());
 }
 
 #[cfg(test)]
@@ -108,5 +142,6 @@ mod tests {
         let mut long = Vec::new();
         field(&mut long, 2, &[7; 300]);
         assert_eq!(long[..3], [0x12, 0xac, 0x02]);
+        assert_eq!(framed(|message| integer_field(message, 1, 150)), [0, 0, 0, 0, 3, 0x08, 0x96, 0x01]);
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::handover::{self, LockClient};
 use super::message::{FILL, REPORT_BYTES};
 use super::native::Caller;
 use super::wire::{Connection, authority};
@@ -77,6 +78,7 @@ pub(super) struct Worker {
     /// Its own connection. Calls of gRPC use `caller` instead.
     connection: Option<Connection>,
     caller: Option<Caller>,
+    lock: Option<LockClient>,
     /// The beginning of every request, up to the variable end of the path.
     head: String,
     /// What follows the path, up to the body's length.
@@ -99,10 +101,16 @@ impl Worker {
         let number = number as u64;
         let own = (plan.slaves - number).div_ceil(plan.connections as u64);
         let sequences = vec![0; usize::try_from(own).map_err(|error| BenchError::new("slaves", error))?];
+        let lock = match &caller {
+            Some(caller) if plan.work == Work::NativeLock => Some(LockClient::new(caller, &plan, number).await?),
+            _ => None,
+        };
+
         let mut worker = Worker {
             number,
             connection: None,
             caller,
+            lock,
             head: format!("{method} {path}"),
             tail,
             sequences,
@@ -166,7 +174,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Sends requests until `end`, and measures those that begin after `start`.
+    /// Sends requests until `end`, and measures those that complete between `start` and `end`.
     pub(super) async fn run(mut self, start: Instant, end: Instant) -> Result<Tally, BenchError> {
         let work = self.plan.work;
         loop {
@@ -175,14 +183,30 @@ impl Worker {
             if begun >= end {
                 return Ok(self.tally);
             }
+
+            if work == Work::Connect {
+                self.connect_again().await?;
+            } else if work == Work::NativeConnect {
+                self.caller = Some(Caller::connect(&self.plan).await?);
+            }
+
             let (mut status, mut body) =
                 exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
-            if work == Work::Seat && status == 201 {
+            if work.takes_seat() && status == 201 {
                 logout_request(&mut self.request, &self.plan, &body)?;
                 (status, body) = exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             }
+            if let Some(lock) = &self.lock
+                && status == 200
+            {
+                let (unlock_status, error) = lock.unlock().await?;
+                status = unlock_status;
+                body = Cow::Owned(error);
+            }
+
+            // Counting only requests that also began in time would miss one pass through a long queue.
             let ended = Instant::now();
-            if begun >= start && ended <= end {
+            if (start..=end).contains(&ended) {
                 self.tally.latencies.0 += u64::try_from((ended - begun).as_nanos()).unwrap_or(u64::MAX);
             }
             self.tally.record_response(work, work.writes(), status, &body);
@@ -224,7 +248,7 @@ impl Worker {
         head.clear();
         head.push_str(&self.head);
         match work {
-            Work::Report => {
+            Work::Report | Work::Connect => {
                 let (slave, sequence) = self.next();
                 message::report(&mut body, run, slave, sequence);
             }
@@ -234,13 +258,18 @@ impl Worker {
                 message::edit(&mut body, self.requests);
             }
             Work::Seat => body.push_str(message::CHECKOUT),
+            Work::Handover => body.push_str(handover::CHECKOUT),
             Work::Read => message::write_guid(&mut head, run, self.next().0),
             Work::Put => {
                 let (slave, sequence) = self.next();
                 message::put(&mut body, run, slave, sequence);
             }
             Work::Range => message::range(&mut body, run, self.next().0),
-            Work::NativePut | Work::NativeRange | Work::NativeTxn => {
+            Work::NativeLock => {
+                self.request = self.lock.as_ref().expect("created when connecting").lock_request();
+                return;
+            }
+            Work::NativePut | Work::NativeRange | Work::NativeTxn | Work::NativeConnect => {
                 let mut request = std::mem::take(&mut self.request);
                 // A transaction must not name a key twice.
                 let mut number = self.requests * work.writes();
@@ -288,8 +317,7 @@ async fn exchange<'a>(
         let (status, body) = response.map_err(|error| BenchError::new("a connection broke", error))?;
         return Ok((status, Cow::Borrowed(body)));
     }
-    let response = caller.expect("a worker without a connection has a caller").call(request).await;
-    let (status, body) = response.map_err(|error| BenchError::new("gRPC", error))?;
+    let (status, body) = caller.expect("a worker without a connection has a caller").call(request).await?;
     Ok((status, Cow::Owned(body)))
 }
 
