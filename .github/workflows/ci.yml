@@ -96,8 +96,8 @@ jobs:
     strategy:
       matrix:
         include:
-          - { name: amd64, runner: ubuntu-latest, flag: --pgo }
-          - { name: arm64, runner: ubuntu-24.04-arm, flag: --pgo }
+          - { name: amd64, runner: ubuntu-latest }
+          - { name: arm64, runner: ubuntu-24.04-arm }
           - { name: client, runner: ubuntu-latest, flag: --client }
     runs-on: ${{ matrix.runner }}
     container:
@@ -110,7 +110,6 @@ jobs:
       - name: Check that the tag matches the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: git config --global --add safe.directory "$PWD"
-      - run: rustup component add llvm-tools
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none, generate-run-shell: false }
       - run: scripts/package ${{ matrix.flag }} target/package
