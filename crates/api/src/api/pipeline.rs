@@ -37,14 +37,20 @@ const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
 const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
 
 /// Returns the matching route and the path parameters for a request.
-fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequest> {
+fn find_route<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequest> {
     let path = D::path(head)?;
     let (template, path_params) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
-    let same = template.route(head.method.as_str());
-    let route = same.or_else(|| template.route("GET").filter(|_| D::HEAD_IS_GET && head.method == Method::HEAD));
-    if let Some(route) = route {
+
+    if let Some(route) = template.route(head.method.as_str()) {
         return Ok((route, path_params));
     }
+    if D::HEAD_IS_GET
+        && head.method == Method::HEAD
+        && let Some(route) = template.route("GET")
+    {
+        return Ok((route, path_params));
+    }
+
     let allow = D::allow(template);
     match D::OPTIONS {
         Some(options) if head.method == Method::OPTIONS => Ok((options, [allow].into_iter().collect())),
@@ -56,9 +62,10 @@ fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequ
 pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Response {
     let started = Instant::now();
     let Request { mut head, body } = request;
-    let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find::<D>(&head)?));
+    let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find_route::<D>(&head)?));
     let counters = Arc::clone(&cx);
-    let (path, result, mut rest) = match found {
+
+    let (path, result, mut unread_body) = match found {
         Ok((route, path_params)) => {
             let is_slow = D::is_long(&head);
             let is_long = is_slow || route.is_long;
@@ -66,6 +73,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
             let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
             let write = !is_read(&head, route);
             let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
+
             // The future is large. Boxing it avoids copying it into each of the enclosing futures.
             let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, path_params), body));
             let outcome = match &offload {
@@ -74,10 +82,11 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
                 None => timeout_at(deadline, handling).await,
                 Some(offload) => timeout_at(deadline, offload.run(handling)).await,
             };
+
             match outcome {
-                Ok((result, rest)) => match &offload {
-                    None => (route.path, result, rest),
-                    Some(offload) => (route.path, result.map(|response| offload.offload_body(response)), rest),
+                Ok((result, unread_body)) => match &offload {
+                    None => (route.path, result, unread_body),
+                    Some(offload) => (route.path, result.map(|response| offload.offload_body(response)), unread_body),
                 },
                 Err(_elapsed) => (route.path, Err(ApiError::TooLate { write }), Body::empty()),
             }
@@ -85,18 +94,20 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         // All unknown paths share one metric label, because clients can send any path.
         Err(error) => ("other", Err(error), body),
     };
+
     let mut response = match result {
         Ok(response) => response,
         Err(error) => {
             // Closing a connection with unread data resets it, and the client would never see the error.
-            Box::pin(rest.drain()).await;
+            Box::pin(unread_body.drain()).await;
             count_error(D::NAME, &error);
             D::error(&head, &error)
         }
     };
     if head.dry_run {
-        preview(&mut response);
+        mark_dry_run(&mut response);
     }
+
     let kind = request_metrics::Kind {
         dialect: D::NAME,
         route: path,
@@ -104,6 +115,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         code: response.status.as_u16(),
     };
     counters.request_metrics.record_request(kind, started.elapsed());
+
     response.headers.push((REQUEST_ID, head.id.clone()));
     if let Some(seq) = head.record.get() {
         response.headers.push((RECORD, seq.into()));
@@ -112,7 +124,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
 }
 
 /// Marks the response to a dry run. 201 and 202 become 200, because nothing was created or queued.
-fn preview(response: &mut Response) {
+fn mark_dry_run(response: &mut Response) {
     if matches!(response.status, StatusCode::CREATED | StatusCode::ACCEPTED) {
         response.status = StatusCode::OK;
     }
@@ -128,11 +140,17 @@ fn choose_runtime(
     is_quick: bool,
 ) -> (Option<Offload>, Option<OwnedSemaphorePermit>) {
     let Some(offload) = &cx.offload else { return (None, None) };
+
     if is_quick && body.is_short(head, MAX_QUICK_BYTES) {
         return (None, None);
     }
-    let permit = if is_quick && body.is_short(head, MAX_MEDIUM_BYTES) { offload.try_run_inline() } else { None };
-    (permit.is_none().then(|| offload.clone()), permit)
+    if is_quick
+        && body.is_short(head, MAX_MEDIUM_BYTES)
+        && let Some(permit) = offload.try_run_inline()
+    {
+        return (None, Some(permit));
+    }
+    (Some(offload.clone()), None)
 }
 
 /// Returns the metric label for a method. Unknown methods share one label, because clients can send any text.
@@ -161,34 +179,35 @@ async fn authenticate_and_handle<D: Dialect>(
     (route, path_params): (&'static Route, PathParams),
     body: Body,
 ) -> (Result<Response, ApiError>, Body) {
-    let known = match route.needs {
-        Needs::Public => Ok(None),
-        Needs::Authenticated | Needs::Right(_) | Needs::Job => match D::credentials(&head) {
-            Ok(credentials) => caller(&cx, &head, &credentials, route).await.map(|known| Some((known, credentials))),
-            Err(error) => Err(error.into()),
-        },
-    };
-    match known {
-        Ok(known) => {
-            // Refusals are journaled too, so requests from an account that has exceeded its journal limit must be
-            // rejected before they are proposed.
-            if let Some(((caller, view), _)) = &known
-                && !is_read(&head, route)
-                && let Err(refusal) = fair_use::check_journal(&view.state, &caller.actor.user)
-            {
-                return (Err(refusal.into()), body);
-            }
-            let (known, credentials) = known.unzip();
-            let (caller, view) = known.unzip();
-            let mut call = Call { cx, head, route, path_params, body, caller, credentials, view };
-            let result = match shedding::admit(&call) {
-                Ok(_permit) => D::respond(&mut call).await,
-                Err(error) => Err(error),
+    let (caller, view, credentials) = match route.needs {
+        Needs::Public => (None, None, None),
+        Needs::Authenticated | Needs::Right(_) | Needs::Job => {
+            let credentials = match D::credentials(&head) {
+                Ok(credentials) => credentials,
+                Err(error) => return (Err(error.into()), body),
             };
-            (result, call.body)
+            match authenticate(&cx, &head, &credentials, route).await {
+                Ok((caller, view)) => (Some(caller), Some(view), Some(credentials)),
+                Err(error) => return (Err(error), body),
+            }
         }
-        Err(error) => (Err(error), body),
+    };
+    let mut call = Call { cx, head, route, path_params, body, caller, credentials, view };
+
+    // Refusals are journaled too, so requests from an account that has exceeded its journal limit must be rejected
+    // before they are proposed.
+    if let Some(caller) = &call.caller
+        && !is_read(&call.head, route)
+        && let Err(refusal) = fair_use::check_journal(&call.view().state, &caller.actor.user)
+    {
+        return (Err(refusal.into()), call.body);
     }
+
+    let result = match shedding::admit(&call) {
+        Ok(_permit) => D::respond(&mut call).await,
+        Err(error) => Err(error),
+    };
+    (result, call.body)
 }
 
 /// Authenticates the caller and checks the required right.
@@ -196,47 +215,50 @@ async fn authenticate_and_handle<D: Dialect>(
 /// A read uses one view for both authentication and its response. A write checks this node's possibly stale state,
 /// which avoids a round trip to the leader, and fetches the latest state only if that check fails. This is safe because
 /// `decide` checks the caller again.
-async fn caller(
+async fn authenticate(
     cx: &Context,
     head: &Head,
     credentials: &Credentials,
     route: &Route,
 ) -> Result<(Caller, View), ApiError> {
-    let reads = is_read(head, route);
-    let stale = !reads || consistency(head)? == Consistency::Stale;
-    let view =
-        cx.replica.view(if stale { Consistency::Stale } else { Consistency::Linearizable }, head.deadline).await?;
-    let first = admit(cx, credentials, &view, head, route).await;
-    match first {
-        Ok(caller) => Ok((caller, view)),
-        Err(AuthError::Busy) if shedding::is_for_agents(route) => {
-            Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS))
-        }
-        Err(error @ (AuthError::Busy | AuthError::LockedOut { .. })) => Err(error.into()),
-        Err(error) if reads => Err(error.into()),
-        Err(error) => {
-            let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            // The state has not changed, so a second check would fail too. Tokens are the exception: the first check
-            // may have relied on this node's clock alone, and the linearizable read has since consulted the other
-            // nodes.
-            if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
-                return Err(error.into());
-            }
-            // Do not hash the same wrong password twice, which would also count as two failed logins.
-            if let (AuthError::Wrong, Credentials::Password { user, .. }) = (error, credentials) {
-                let version =
-                    |view: &View| view.state.accounts.users.get(user.as_str()).map(|user| user.password_version);
-                if version(&fresh) == version(&view) {
-                    return Err(error.into());
-                }
-            }
-            let caller = admit(cx, credentials, &fresh, head, route).await?;
-            Ok((caller, fresh))
+    let is_read = is_read(head, route);
+    let consistency = if is_read { consistency(head)? } else { Consistency::Stale };
+    let view = cx.replica.view(consistency, head.deadline).await?;
+
+    let error = match check_access(cx, credentials, &view, head, route).await {
+        Ok(caller) => return Ok((caller, view)),
+        Err(error) => error,
+    };
+    if matches!(error, AuthError::Busy) && shedding::is_for_agents(route) {
+        return Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS));
+    }
+    if is_read || matches!(error, AuthError::Busy | AuthError::LockedOut { .. }) {
+        return Err(error.into());
+    }
+
+    // If the state has not changed, a second check would fail too. Tokens are the exception: the first check may have
+    // relied on this node's clock alone, whereas a linearizable read consults the other nodes.
+    let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
+        return Err(error.into());
+    }
+
+    // Do not hash the same wrong password twice, which would also count as two failed logins.
+    if matches!(error, AuthError::Wrong)
+        && let Credentials::Password { user, .. } = credentials
+    {
+        let version = |view: &View| view.state.accounts.users.get(user.as_str()).map(|user| user.password_version);
+        if version(&fresh) == version(&view) {
+            return Err(error.into());
         }
     }
+
+    let caller = check_access(cx, credentials, &fresh, head, route).await?;
+    Ok((caller, fresh))
 }
 
-async fn admit(
+/// Checks the credentials and the route's required right against one view.
+async fn check_access(
     cx: &Context,
     credentials: &Credentials,
     view: &View,
@@ -248,6 +270,7 @@ async fn admit(
     if (caller.closing && route.needs != Needs::Job) || (caller.is_lapsed && !route.is_for_lapsed) {
         return Err(AuthError::Wrong);
     }
+
     if let Needs::Right(right) = route.needs
         && let Err(forbidden) = caller.must(right)
         && !(route.is_for_owners && pool_owner::owned_by(&view.state, &caller.actor.user).next().is_some())

@@ -30,12 +30,18 @@ const REASON: &str = "quartermaster-reason";
 /// # Errors
 /// Fails if the reason is too long or is not printable UTF-8.
 pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
-    let reason = head.headers.get(REASON).map(|value| std::str::from_utf8(value.as_bytes()).unwrap_or("\0"));
-    let reason = reason.unwrap_or_default().trim();
+    let invalid_reason = || BadRequest::BadHeader {
+        name: "Quartermaster-Reason",
+        what: format!("expected at most {MAX_REASON_CHARS} printable UTF-8 characters"),
+    };
+    let reason = match head.headers.get(REASON) {
+        Some(value) => std::str::from_utf8(value.as_bytes()).map_err(|_not_utf8| invalid_reason())?.trim(),
+        None => "",
+    };
     if reason.chars().count() > MAX_REASON_CHARS || reason.chars().any(char::is_control) {
-        let what = format!("expected at most {MAX_REASON_CHARS} printable UTF-8 characters");
-        return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what });
+        return Err(invalid_reason());
     }
+
     let client = head.header(USER_AGENT).unwrap_or_default();
     Ok(Origin {
         request: head.id_text().into(),
@@ -59,11 +65,12 @@ pub(super) fn needs_upgrade(what: &str) -> Unavailable {
 /// Fails if the header is empty or too long.
 pub fn idempotency_key(head: &Head, body: &[u8]) -> Result<Option<IdempotencyKey>, BadRequest> {
     let Some(value) = head.headers.get("idempotency-key") else { return Ok(None) };
-    let key = value.to_str().ok().filter(|key| (1..=MAX_IDEMPOTENCY_KEY_BYTES).contains(&key.len()));
-    let key = key.ok_or_else(|| BadRequest::BadHeader {
-        name: "Idempotency-Key",
-        what: format!("expected 1 to {MAX_IDEMPOTENCY_KEY_BYTES} visible ASCII characters"),
-    })?;
+    let key = value.to_str().unwrap_or_default();
+    if key.is_empty() || key.len() > MAX_IDEMPOTENCY_KEY_BYTES {
+        let what = format!("expected 1 to {MAX_IDEMPOTENCY_KEY_BYTES} visible ASCII characters");
+        return Err(BadRequest::BadHeader { name: "Idempotency-Key", what });
+    }
+
     // The hash lets `decide` tell a retry from a different request that reuses the key.
     let path = head.path.join("/");
     let hash = sha256(&[head.method.as_str().as_bytes(), b"\n", path.as_bytes(), b"\n", body]);
@@ -86,6 +93,7 @@ impl Call {
         if self.head.dry_run {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
         }
+
         let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
         let mut key = idempotency_key(&self.head, body)?;
         // A repeated heartbeat must renew again, or its response would promise a lease that began earlier. The
@@ -93,12 +101,14 @@ impl Call {
         if matches!(command, Command::Seat(SeatCommand::Heartbeat { .. })) {
             key = None;
         }
+
         // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
-        let reports = matches!(command, Command::ReportUsage { .. });
-        let origin = if reports { None } else { Some(origin(&self.head)?) };
+        let is_usage = matches!(command, Command::ReportUsage { .. });
+        let origin = if is_usage { None } else { Some(origin(&self.head)?) };
         if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
             return Err(needs_upgrade("giving a reason").into());
         }
+
         let reply = self.propose(origin.as_ref(), &command, key.as_ref());
         drop(command);
         self.check_reply(reply.await?, key.as_ref()).await
@@ -117,13 +127,14 @@ impl Call {
 
     async fn check_reply(&self, reply: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
         self.head.record.set(reply.seq);
-        match (&reply.outcome, &self.credentials) {
+
+        if matches!(reply.outcome, Outcome::Refused(Refusal::CredentialStale))
+            && let Some(credentials) = &self.credentials
+        {
             // This case is rare, so box its future to avoid enlarging the future of every write.
-            (Outcome::Refused(Refusal::CredentialStale), Some(credentials)) => {
-                Box::pin(self.submit_again(credentials, key, reply)).await
-            }
-            _ => check_outcome(reply),
+            return Box::pin(self.submit_again(credentials, key, reply)).await;
         }
+        check_outcome(reply)
     }
 
     /// Authenticates against the latest state and resubmits the command. The first attempt may have used a stale
@@ -139,6 +150,8 @@ impl Call {
         if caller.actor == self.caller().actor {
             return check_outcome(first);
         }
+
+        // `submit` has dropped the command, so decode it from the intent that was proposed.
         let command = first.command().map_err(|error| Unavailable::NotServing(error.to_string()))?;
         submit(&self.cx, &self.head, &caller.actor, key, &command).await
     }
@@ -158,6 +171,7 @@ pub async fn submit(
     if head.dry_run {
         return preview(cx, head, actor, command.clone()).await;
     }
+
     let origin = origin(head)?;
     let reply = cx.replica.submit_from(Some(&origin), actor, key, command, head.deadline).await?;
     head.record.set(reply.seq);
@@ -180,6 +194,7 @@ async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> 
     if let Some(now) = cx.replica.now() {
         before = before.exactly_at(now);
     }
+
     let reply = check_outcome(before.preview(actor, command))?;
     let starts = outlook::later_start(&before.state, &reply.view.state);
     head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));

@@ -11,7 +11,7 @@ use quartermaster_core::codec::archive::Reader;
 use quartermaster_core::codec::sha256::{Hash, Hashing, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
-use quartermaster_replica::identity::{PeerName, check_dates, verify_signature, verify_statement};
+use quartermaster_replica::identity::{PeerName, check_dates, verify_by_node, verify_signature};
 use quartermaster_replica::offline;
 use serde::de::DeserializeOwned;
 
@@ -189,6 +189,6 @@ fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> 
     verify_signature(&by.certificate, signed, &bytes)
         .map_err(|error| changed(format!("the backup was modified: {error}")))?;
     check_dates(&by.certificate, made).map_err(|why| changed(format!("invalid signature: {why}")))?;
-    let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
+    let signer = authority.map(|authority| verify_by_node(authority, &by.certificate, signed, &bytes, made));
     signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))
 }

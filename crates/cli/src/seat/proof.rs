@@ -87,7 +87,7 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     let (payload, signature) = (bytes("payload", &proof.payload)?, bytes("signature", &proof.signature)?);
     let borrowed: Borrowed = serde_json::from_slice(&payload).map_err(invalid)?;
     let (issued, until) = (Moment(borrowed.issued_ms), Moment(borrowed.until_ms));
-    let node = identity::verify_statement(authority, &proof.certificate, &payload, &signature, issued.seconds())
+    let node = identity::verify_by_node(authority, &proof.certificate, &payload, &signature, issued.seconds())
         .map_err(invalid)?;
     if borrowed.cluster != node.cluster {
         return Err(invalid("its cluster id does not match its certificate"));

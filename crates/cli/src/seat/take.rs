@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_client::types::Refusal;
+use quartermaster_client::types::{Refusal, SeatAnswer};
 use quartermaster_client::{ClientError, SeatError, SeatRequest};
 use serde_json::json;
 
@@ -57,11 +57,16 @@ pub(crate) struct Take {
 
 impl Take {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        self.token_out.as_deref().filter(|_| !context.client.is_dry_run()).map(check_writable).transpose()?;
+        // Check the path first, so that the user does not wait for a seat whose token cannot be saved.
+        if let Some(path) = &self.token_out
+            && !context.client.is_dry_run()
+        {
+            check_writable(path)?;
+        }
+
         let request = self.options.request(self.name.clone());
         let mut client = context.client.connect()?.expecting_seats(std::slice::from_ref(&request));
         let mut signals = Signals::new(&TERMINATING)?;
-        let mut signal = None;
         if self.options.wait.is_some() {
             client = client.with_random_start();
             // Fail immediately on a wrong address. The checkout would keep waiting for the cluster instead.
@@ -73,19 +78,38 @@ impl Take {
                 signal = signals.next() => return Err(ended_by(signal)),
             }
         }
+
+        // A signal cancels the checkout instead of killing the process, so that the client can leave the queue.
         let spinner = print::spinner("waiting for a seat");
+        let mut signal = None;
         let cancel = async { signal = Some(signals.next().await) };
         let progress = |text: &str| spinner.set_message(print::plain(text));
         let response = client.check_out(&request, self.token_out.is_some(), cancel, progress).await;
         spinner.finish_and_clear();
-        let response = response.map_err(|error| signal.map_or_else(|| failure(error), ended_by))?;
-        let file = self.token_out.as_deref().zip(response.token.as_ref());
-        let written = file.map_or(Ok(()), |(path, token)| files::write_new(path, token.as_bytes(), true));
-        let printed = written.and_then(|()| context.out.one(&json!(response.seat), &SESSION));
-        if printed.as_ref().is_err_and(|failure| *failure != Failure::broken_pipe()) {
+        let response = match (response, signal) {
+            (Ok(response), _) => response,
+            (Err(_), Some(signal)) => return Err(ended_by(signal)),
+            (Err(error), None) => return Err(failure(error)),
+        };
+
+        // If the command fails, its caller will not return the seat, which would stay taken until its lease ends.
+        let result = self.write_output(context, &response);
+        if let Err(failure) = &result
+            && *failure != Failure::broken_pipe()
+        {
             drop(client.return_session(response.seat.seat).await);
         }
-        printed
+        result
+    }
+
+    /// Saves the token if one was requested, and prints the session.
+    fn write_output(&self, context: &Context, response: &SeatAnswer) -> Result<(), Failure> {
+        if let Some(path) = &self.token_out
+            && let Some(token) = &response.token
+        {
+            files::write_new(path, token.as_bytes(), true)?;
+        }
+        context.out.one(&json!(response.seat), &SESSION)
     }
 }
 
@@ -104,6 +128,7 @@ pub(super) fn failure(error: SeatError) -> Failure {
         SeatError::Unlicensed(error) => return Failure::refused(error.to_string()),
         other => return Failure::refused(other.to_string()).hint("use a longer --wait"),
     };
+
     let hint = match error.refusal() {
         Some(Refusal::NoSeatLeft { .. }) => "use --wait 10m to wait in the queue, or ask a holder to return a seat",
         Some(Refusal::NoWorkersLeft { asked, workers, .. }) if asked > workers => {

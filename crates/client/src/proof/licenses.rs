@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::Program;
 use super::error::{ProofError, malformed};
-use super::statement::sha256;
+use super::signature::sha256;
 use crate::types::{SeatStatement, SignedClaims, Timestamp};
 
 /// Maximum number of licenses in a proof, which equals the limit for a cluster.

@@ -2,7 +2,7 @@
 
 mod error;
 mod licenses;
-mod statement;
+mod signature;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -126,7 +126,7 @@ impl Program {
         }
         let proof: SeatProof = serde_json::from_str(&text::decode(proof).map_err(malformed)?)
             .map_err(|error| malformed(text::without_values(&error.to_string())))?;
-        let (stated, site) = statement::verify(&proof)?;
+        let (stated, site) = signature::verify(&proof)?;
         if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != stated.nonce) {
             return Err(ProofError::Replayed);
         }

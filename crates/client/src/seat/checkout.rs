@@ -64,10 +64,13 @@ pub(super) async fn run(
         advance: 0,
         renewed: Instant::now(),
     };
+
     let result = tokio::select! {
         result = checkout.get_seat() => result,
         () = cancel => Err(SeatError::Cancelled),
     };
+
+    // If leaving fails too, the seat or queue entry expires at the end of its lease.
     if result.is_err() {
         drop(timeout(CLEANUP_TIMEOUT, checkout.leave()).await);
     }
@@ -102,6 +105,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                 self.wait_until_heartbeat().await;
             }
 
+            // Measure the lease from before the request, so that a slow response cannot make it seem longer.
             let requested = Instant::now();
             let result = match self.seat.clone() {
                 None => self.request_seat().await,
@@ -110,42 +114,52 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             };
             let error = match result {
                 Ok(Some(response)) => return Ok(Granted { response, requested }),
-                Ok(None) => match self.seat.as_ref().and_then(|seat| seat.position) {
-                    Some(position) if Instant::now() >= self.deadline => {
-                        return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
-                    }
-                    position => {
-                        let stale = self.seat.as_ref().and_then(|seat| seat.stale_source.as_ref());
-                        let why = stale.map(|source| format!("; source {source} has no recent reading"));
-                        position.inspect(|position| {
-                            let why = why.unwrap_or_default();
-                            (self.progress)(&format!("waiting in the queue at position {position}{why}"));
-                        });
-                        self.renewed = requested;
-                        continue;
-                    }
-                },
+                Ok(None) => {
+                    self.report_position()?;
+                    self.renewed = requested;
+                    continue;
+                }
                 Err(error) => error,
             };
+
             // A queue entry that ended before it could expire was removed by an operator, so do not queue again.
             let kept_ms = self.seat.as_ref().and_then(|seat| seat.next_beat_in_ms).unwrap_or_default() * 2;
             let has_ended = matches!(error.refusal(), Some(Refusal::SeatEnded { .. }));
             let has_lapsed = has_ended && millis(self.renewed.elapsed()) > kept_ms;
             let may_retry = is_unserved(&error) || is_limit(&error) || has_lapsed;
-            if !may_retry
-                || Instant::now() >= self.deadline
-                || timeout_at(self.deadline, self.pause(&error, &mut backoff)).await.is_err()
-            {
+            if !may_retry || Instant::now() >= self.deadline {
+                return Err(error.into());
+            }
+
+            if timeout_at(self.deadline, self.pause(&error, &mut backoff)).await.is_err() {
                 return Err(error.into());
             }
             if has_lapsed {
                 (self.progress)(PLACE_EXPIRED);
-                (self.key, self.seat) = (None, None);
+                // The old key refers to the entry that has ended.
+                self.key = None;
+                self.seat = None;
             }
         }
     }
 
-    /// Returns false if the client is so far back in the queue that it is unlikely to get a seat before its next heartbeat.
+    /// Reports the client's position if it is in the queue, or fails if it has waited there until its deadline.
+    fn report_position(&self) -> Result<(), SeatError> {
+        let Some(seat) = &self.seat else { return Ok(()) };
+        let Some(position) = seat.position else { return Ok(()) };
+        if Instant::now() >= self.deadline {
+            return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
+        }
+
+        let reason = match &seat.stale_source {
+            Some(source) => format!("; source {source} has no recent reading"),
+            None => String::new(),
+        };
+        (self.progress)(&format!("waiting in the queue at position {position}{reason}"));
+        Ok(())
+    }
+
+    /// Returns false if the client is too far back in the queue to expect a seat before its next heartbeat.
     fn is_near_front(&self) -> bool {
         let position = self.seat.as_ref().and_then(|seat| seat.position).unwrap_or_default();
         position <= MAX_CONNECTED_POSITION + 2 * self.advance || self.client.inner.keeps_connections
@@ -161,8 +175,10 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     async fn pause(&self, error: &ClientError, backoff: &mut Duration) {
         if is_unserved(error) {
             // A node that asks for a delay also says why.
-            let explained = error.tried().last().filter(|_| error.retry_after().is_some());
-            let cause = explained.map_or_else(|| error.to_string(), |attempt| attempt.why.clone());
+            let cause = match error.tried().last() {
+                Some(attempt) if error.retry_after().is_some() => attempt.why.clone(),
+                _ => error.to_string(),
+            };
             (self.progress)(&format!("waiting for the cluster: {cause}"));
             sleep(error.retry_after().unwrap_or(PAUSE).clamp(PAUSE, MAX_LONG_POLL)).await;
         } else if is_limit(error) {
@@ -188,17 +204,30 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     async fn request_seat(&mut self) -> Result<Option<SeatAnswer>, ClientError> {
         let was_unclear = self.key.is_some();
         let key = self.key.get_or_insert_with(|| uuid::Uuid::new_v4().to_string()).clone();
-        let left = self.request.wait.map_or(FOREVER, |_| self.deadline.duration_since(Instant::now()).max(PAUSE));
-        let reply = self.client.with_timeout(left).send(self.request(&key)).await;
-        let is_unclear = |error: &ClientError| error.may_have_been_done() || (was_unclear && is_unserved(error));
-        if reply.as_ref().is_err_and(|error| !is_unclear(error)) {
-            self.key = None;
+        let time_left = match self.request.wait {
+            Some(_) => self.deadline.duration_since(Instant::now()).max(PAUSE),
+            None => FOREVER,
+        };
+        let reply = self.client.with_timeout(time_left).send(self.request(&key)).await;
+
+        // Keep the key while any attempt may have been applied, so that a retry cannot take a second seat. Otherwise,
+        // discard it, because the cluster would answer it with the same refusal again.
+        if let Err(error) = &reply {
+            let is_unclear = error.may_have_been_done() || (was_unclear && is_unserved(error));
+            if !is_unclear {
+                self.key = None;
+            }
         }
+
         let response: SeatAnswer = reply?.read()?;
         self.seat = Some(response.seat.clone());
+
         // A seat that came through the queue has only the short lease of a queue entry until it is claimed.
         let has_full_lease = response.token.is_some() || self.request.wait.is_none();
-        Ok((has_full_lease || self.client.dry_run).then_some(response))
+        if has_full_lease || self.client.dry_run {
+            return Ok(Some(response));
+        }
+        Ok(None)
     }
 
     /// Renews the queue entry, and long-polls for its seat if it `is_near` the front. It uses heartbeats, because the
@@ -236,6 +265,8 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             Some(Refusal::SeatsPerAddress { r#type, address, limit, .. }) => (r#type, "address", address, limit),
             _ => return sleep(jittered(backoff)).await,
         };
+
+        // Poll with reads, because each refused checkout would add a record to the journal.
         let list = Request::get(["sessions"]).query("type", product).query(filter, value).query("limit", limit);
         let mut pause = backoff;
         let started = Instant::now();
@@ -247,6 +278,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
                 return sleep(pause).await;
             }
+
             pause = Duration::ZERO;
             // Thousands of jobs may be waiting for the same limit, so the checks slow down.
             sleep(jittered(started.elapsed().min(2 * MAX_LONG_POLL)).max(PAUSE)).await;
@@ -255,10 +287,14 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
     /// Releases the seat or the queue entry, even if the response to its checkout never arrived.
     async fn leave(&self) -> Result<(), ClientError> {
+        if self.client.dry_run {
+            return Ok(());
+        }
+
         let client = self.client.with_timeout(CLEANUP_TIMEOUT);
         let id = match (&self.seat, &self.key) {
-            _ if client.dry_run => return Ok(()),
             (Some(seat), _) => seat.seat,
+            // Repeating the checkout with its key reveals the id.
             (None, Some(key)) => client.send(self.request(key)).await?.read::<Seat>()?.seat,
             (None, None) => return Ok(()),
         };

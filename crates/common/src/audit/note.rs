@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::domain::name::{Hash, from_hex};
 use quartermaster_system::identity::Signer;
-use quartermaster_system::identity::{PeerName, verify_statement};
+use quartermaster_system::identity::{PeerName, verify_by_node};
 
 use super::{VerifyError, invalid};
 
@@ -54,7 +54,7 @@ impl Note {
     /// Verifies the signature and returns the signing node. Its certificate must have been valid at `at` (Unix seconds).
     pub(super) fn signer(&self, authority: &str, at: u64) -> Result<PeerName, VerifyError> {
         let certificate = armored(CERTIFICATE, &self.certificate);
-        verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at).map_err(|error| {
+        verify_by_node(authority, &certificate, self.body.as_bytes(), &self.signature, at).map_err(|error| {
             invalid(format!(
                 "invalid signature: the file was modified, or the signing node was not certified by this CA ({error})"
             ))

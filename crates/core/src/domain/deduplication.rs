@@ -63,11 +63,12 @@ pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
     if before.body != key.body {
         return KeyStatus::OtherRequest { key: key.key.clone() };
     }
-    let token = matches!(
+
+    let is_decided_again = matches!(
         intent.command,
         Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout(_))
     );
-    if token && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
+    if is_decided_again && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
 }
 
 /// Returns the id of the token, session or queue entry that an earlier request with the same key created.
@@ -86,15 +87,18 @@ pub(super) fn remember(state: &mut State, record: &Record) {
     if matches!(record.outcome, Outcome::Repeated { .. }) || record.intent == IntentId::NONE {
         return;
     }
+
     if record.kind.class() == Class::Audit {
         state.replies.intents.insert(record.seq, state.now, record.intent);
     }
+
     let Some(key) = &record.key else { return };
     let token = match &record.outcome {
         Outcome::Refused(refusal) if !is_final(refusal) => return,
         Outcome::Refused(_) | Outcome::Repeated { .. } | Outcome::Counted(_) => None,
         Outcome::Done(events) => events.iter().find_map(created_id),
     };
+
     let reply = KeyReply { seq: record.seq, body: key.body, token };
     state.replies.keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
     if state.rules.has_account_limits() {
@@ -133,11 +137,9 @@ fn is_final(refusal: &Refusal) -> bool {
 /// long idle period is not slow.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
-    let (max_recent, max_keys) = if state.rules.has_account_limits() {
-        (MAX_RECENT_INTENTS, MAX_KEYS)
-    } else {
-        (MAX_INTENTS_BEFORE_RULES_8, MAX_KEYS_PER_ACCOUNT)
-    };
+    let has_account_limits = state.rules.has_account_limits();
+
+    let max_recent = if has_account_limits { MAX_RECENT_INTENTS } else { MAX_INTENTS_BEFORE_RULES_8 };
     let intents = &mut state.replies.intents;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
@@ -147,6 +149,8 @@ pub(super) fn trim(state: &mut State) {
         }
         intents.remove_oldest();
     }
+
+    let max_keys = if has_account_limits { MAX_KEYS } else { MAX_KEYS_PER_ACCOUNT };
     let keys = &mut state.replies.keys;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = keys.oldest() else { break };
@@ -155,5 +159,6 @@ pub(super) fn trim(state: &mut State) {
         }
         keys.remove_oldest();
     }
+
     state.report_ids.forget_stale(now, MAX_EVICTIONS_PER_RECORD);
 }

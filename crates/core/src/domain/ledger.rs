@@ -71,43 +71,55 @@ impl Ledger {
         let mut stamp = self.valid_stamp(stamp);
         let budget = self
             .handle_deadlines(&stamp, deadline::MAX_DEADLINES_PER_BATCH, |state, applied| each(state, applied, &[]));
+
         let mut intents = intents.into_iter();
         let mut chunk = Vec::new();
         while take_chunk(&mut intents, &mut chunk) {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));
             for intent in chunk.drain(..) {
                 self.state.now = stamp.at;
+
                 // Setting the time may close the day, and demoted refusals must be counted before it closes.
                 while matches!(intent.command, Command::SetTime(_))
                     && let Some(events) = repeats::next_counts(&self.state)
                 {
-                    let applied = self.commit(self.system_record(stamp.at, CommandKind::CountRefusals, events), &[]);
+                    let applied =
+                        self.append_record(self.system_record(stamp.at, CommandKind::CountRefusals, events), &[]);
                     each(&self.state, applied, &[]);
                 }
+
+                // A refusal produces a record too, so the journal can explain it later.
                 let Decided { outcome, reports: counted } = self.decide_once(&stamp, &intent);
                 let details = Details::for_intent(self.state.rules, &intent, &outcome);
-                let Intent { id, actor, key, command, origin: _ } = &intent;
-                let seq = self.state.heads.seq + 1;
-                let actor = actor.clone();
-                let key = key.clone();
-                let at = stamp.at;
-                let kind = command.kind();
-                let mut record = Record { seq, at, actor, intent: *id, key, kind, outcome, details, is_demoted: false };
+                let mut record = Record {
+                    seq: self.state.heads.seq + 1,
+                    at: stamp.at,
+                    actor: intent.actor.clone(),
+                    intent: intent.id,
+                    key: intent.key.clone(),
+                    kind: intent.command.kind(),
+                    outcome,
+                    details,
+                    is_demoted: false,
+                };
                 record.is_demoted = repeats::is_demoted(&self.state, &record);
-                let applied = self.commit(record, &counted);
+
+                let applied = self.append_record(record, &counted);
                 each(&self.state, applied, &counted);
+
                 // If this intent set cluster time, the rest of the batch must not restore the old time.
                 if stamp.times_set != self.state.times_set {
                     stamp = self.valid_stamp(&stamp);
                 }
             }
         }
+
         if !self.state.seats.ready.is_empty() {
             self.state.now = stamp.at;
             let granted = seat::grants(&self.state, budget);
             if !granted.is_empty() {
                 let record = self.system_record(stamp.at, CommandKind::GrantSeats, granted);
-                let applied = self.commit(record, &[]);
+                let applied = self.append_record(record, &[]);
                 each(&self.state, applied, &[]);
             }
         }
@@ -125,12 +137,18 @@ impl Ledger {
 
     /// Emits records for the deadlines up to `stamp`, and returns how much of `budget` is left.
     fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
-        let outage = seat::outage::end(&self.state, stamp.at).filter(|_| stamp.after_outage);
-        let mut outage = outage.map(|event| (CommandKind::ExtendSeats, vec![Event::Seat(event)]));
+        // Record an outage first, so that the leases that ran out during it are extended rather than ended.
+        let mut outage = None;
+        if stamp.after_outage
+            && let Some(event) = seat::outage::end(&self.state, stamp.at)
+        {
+            outage = Some((CommandKind::ExtendSeats, vec![Event::Seat(event)]));
+        }
+
         while let Some((kind, events)) = outage.take().or_else(|| pass_time(&self.state, stamp, budget)) {
             budget = budget.saturating_sub(deadline::cost(&events));
             let record = self.system_record(stamp.at, kind, events);
-            let applied = self.commit(record, &[]);
+            let applied = self.append_record(record, &[]);
             each(&self.state, applied);
         }
         budget
@@ -144,6 +162,7 @@ impl Ledger {
         if stamp.times_set < times_set {
             return Stamp { at: now, calendar, times_set, after_outage: false };
         }
+
         let at = stamp.at.max(now);
         let calendar = if self.state.rules.defers_zone_changes() {
             calendar.continued(at, &stamp.calendar)
@@ -175,6 +194,7 @@ impl Ledger {
         bytes: Bytes,
     ) -> Result<Stored, Malformed> {
         self.check_next(record.seq)?;
+
         // If the reports are stored as individual events, they are applied along with the other events.
         let reports = if matches!(record.outcome, Outcome::Counted(_)) { reports } else { &[] };
         let stored = self.apply_record(record, reports, bytes);
@@ -190,19 +210,24 @@ impl Ledger {
     /// Fails like [`Ledger::replay`].
     pub fn replay_without_usage(&mut self, stored: &Stored) -> Result<(), Malformed> {
         self.check_next(stored.seq)?;
+
         if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
             let record = Record::decode(&stored.bytes)?;
             if !matches!(record.kind, CommandKind::ReportUsage | CommandKind::EditSlave | CommandKind::ForgetSlave) {
                 self.replay_decoded(&record, &[], stored.bytes.clone())?;
             }
         }
+
         self.state.heads.seq = stored.seq;
         Ok(())
     }
 
     fn check_next(&self, seq: u64) -> Result<(), Malformed> {
         let next = self.state.heads.seq + 1;
-        if seq == next { Ok(()) } else { Err(Malformed::Value(format!("expected record {next}, found record {seq}"))) }
+        if seq != next {
+            return Err(Malformed::Value(format!("expected record {next}, found record {seq}")));
+        }
+        Ok(())
     }
 
     /// Returns the SHA-256 hash of the whole state. It is the same on all nodes at the same journal position.
@@ -211,6 +236,7 @@ impl Ledger {
         checkpoint::digest(&self.state)
     }
 
+    /// Decides an intent, unless it was proposed more than once and already has a record.
     fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
         // Only intents that produce audit records are deduplicated here. Bulk commands are safe to repeat: reports, for
         // example, have their own sequence numbers.
@@ -219,12 +245,13 @@ impl Ledger {
         {
             return Outcome::Repeated { seq }.into();
         }
+
         // A panic would recur on every node and at every restart, so it is recorded as a refusal instead. Deciding only
         // reads the state, so a panic cannot leave it half changed.
         let decided = catch_unwind(AssertUnwindSafe(|| check_and_decide(&self.state, stamp, intent)));
         match decided {
             Ok(decided) => decided,
-            Err(panic) => Outcome::Refused(Refusal::RuleBroken { what: message(panic.as_ref()) }).into(),
+            Err(panic) => Outcome::Refused(Refusal::RuleBroken { what: panic_message(panic.as_ref()) }).into(),
         }
     }
 
@@ -232,12 +259,12 @@ impl Ledger {
     fn system_record(&self, at: Moment, kind: CommandKind, events: Vec<Event>) -> Record {
         let seq = self.state.heads.seq + 1;
         let outcome = Outcome::Done(events);
-        let actor = system();
+        let actor = system_actor();
         let intent = IntentId::NONE;
         Record { seq, at, actor, intent, key: None, kind, outcome, details: None, is_demoted: false }
     }
 
-    fn commit(&mut self, record: Record, reports: &[CountedReport<'_>]) -> Applied {
+    fn append_record(&mut self, record: Record, reports: &[CountedReport<'_>]) -> Applied {
         let bytes = record.encode();
         let stored = self.apply_record(&record, reports, bytes);
         Applied { record, stored }
@@ -247,12 +274,15 @@ impl Ledger {
     fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> Stored {
         let state = &mut self.state;
         let class = record.class();
-        let slaves = state.slaves.len();
+        let slaves_before = state.slaves.len();
         state.now = record.at;
-        let mut closed = false;
+
+        let mut closes_day = false;
         if let Outcome::Done(events) = &record.outcome {
-            events.iter().for_each(|event| evolve(state, event));
-            closed = events.iter().any(|event| matches!(event, Event::DayClosed(_)));
+            for event in events {
+                evolve(state, event);
+                closes_day |= matches!(event, Event::DayClosed(_));
+            }
         }
         apply::apply_reports(state, reports);
         if let Outcome::Refused(refusal) = &record.outcome {
@@ -261,14 +291,17 @@ impl Ledger {
                 super::accounting::demand::refused(state, &record.actor.user, refusal);
             }
         }
-        let reported = fair_use::reports::count(state, record, reports, slaves);
+
+        // Limits and deduplication affect later decisions, so they are updated here, where a replay rebuilds them too.
+        let reported = fair_use::reports::count(state, record, reports, slaves_before);
         super::account::derived::track(state, record);
         fair_use::count(state, record, bytes.len() as u64, reported);
         deduplication::remember(state, record);
         deduplication::trim(state);
+
         state.heads = state.heads.after(state.rules, class, &bytes);
         // Each day starts a new bulk chain, so that old days can be dropped. The `DayClosed` event keeps the old head.
-        if closed {
+        if closes_day {
             state.heads.bulk = Hash::default();
         }
         Stored { seq: record.seq, class, bytes, digest: state.journal_digest() }
@@ -286,11 +319,13 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
     if let Err(refusal) = right::check_credential(state, intent) {
         return Outcome::Refused(refusal).into();
     }
+
     match deduplication::key_status(state, intent) {
         KeyStatus::New => {}
         KeyStatus::Replied { seq } => return Outcome::Repeated { seq }.into(),
         KeyStatus::OtherRequest { key } => return Outcome::Refused(Refusal::IdempotencyMismatch { key }).into(),
     }
+
     let allowed = right::check(state, intent).and_then(|()| fair_use::check_audit(state, intent));
     let decided = allowed.and_then(|()| decide(state, stamp, intent));
     decided.unwrap_or_else(|refusal| Outcome::Refused(refusal).into())
@@ -329,11 +364,11 @@ fn only_slave_of(intent: &Intent) -> Option<&str> {
     reports.only_slave()
 }
 
-fn system() -> Actor {
+fn system_actor() -> Actor {
     Actor { user: "system".into(), credential: Credential::System }
 }
 
-fn message(panic: &(dyn Any + Send)) -> Name {
+fn panic_message(panic: &(dyn Any + Send)) -> Name {
     let text = match (panic.downcast_ref::<&str>(), panic.downcast_ref::<String>()) {
         (Some(text), _) => text,
         (None, Some(text)) => text.as_str(),
@@ -353,6 +388,7 @@ pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
         0 => (BATCH_FORMAT, codec::encode(BATCH_FORMAT, stamp)),
         times => (SET_TIME_FORMAT, codec::encode(SET_TIME_FORMAT, &(stamp, times))),
     };
+
     let size = head.len() + 5 + intents.iter().map(|intent| intent.len() + 4).sum::<usize>();
     let mut batch = Vec::with_capacity(size);
     batch.push(format);
@@ -371,23 +407,29 @@ pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
 pub fn open_batch(bytes: &[u8]) -> Result<(Stamp, impl Iterator<Item = Result<Intent, Malformed>>), Malformed> {
     let (&found, mut rest) = bytes.split_first().ok_or(Malformed::Empty)?;
     let stamp = match found {
-        BATCH_FORMAT => codec::decode(BATCH_FORMAT, part(&mut rest)?)?,
+        BATCH_FORMAT => codec::decode(BATCH_FORMAT, take_part(&mut rest)?)?,
         SET_TIME_FORMAT | OUTAGE_FORMAT => {
-            let (stamp, times_set): (Stamp, u32) = codec::decode(found, part(&mut rest)?)?;
+            let (stamp, times_set): (Stamp, u32) = codec::decode(found, take_part(&mut rest)?)?;
             Stamp { times_set, after_outage: found == OUTAGE_FORMAT, ..stamp }
         }
         _unknown => return Err(Malformed::Format { found, known: OUTAGE_FORMAT }),
     };
-    let intents = std::iter::from_fn(move || (!rest.is_empty()).then(|| part(&mut rest).and_then(Intent::decode)));
+
+    let intents = std::iter::from_fn(move || {
+        if rest.is_empty() {
+            return None;
+        }
+        Some(take_part(&mut rest).and_then(Intent::decode))
+    });
     Ok((stamp, intents))
 }
 
 /// Splits one length-prefixed part off the front of `rest`.
-fn part<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
-    let cut = || Malformed::Value("the batch is truncated".to_owned());
-    let (length, after) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
-    let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_too_large| cut())?;
-    let (part, after) = after.split_at_checked(length).ok_or_else(cut)?;
+fn take_part<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
+    let truncated = || Malformed::Value("the batch is truncated".to_owned());
+    let (length, after) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
+    let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_too_large| truncated())?;
+    let (part, after) = after.split_at_checked(length).ok_or_else(truncated)?;
     *rest = after;
     Ok(part)
 }

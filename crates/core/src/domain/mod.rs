@@ -158,7 +158,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::SlaveEdited { slave, label } => slave::edited(state, slave, label),
         Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
         Event::UserPut { name, user } => account::user_put(state, name, user),
-        Event::UserBound { name, source } => account::binding::bound(state, name, source.as_ref()),
+        Event::UserBound { name, source } => account::scope::source_set(state, name, source.as_ref()),
         Event::Oidc(event) => account::oidc::evolve(state, event),
         Event::UserDeleted { name } => account::user_deleted(state, name),
         Event::RolePut { name, rights, builtin } => account::role_put(state, name, rights, *builtin),

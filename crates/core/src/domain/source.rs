@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::account::binding::{is_bound, own_source};
+use super::account::scope::{is_scoped, own_source};
 use super::account::user::{Actor, Right};
 use super::command::CommandKind;
 use super::event::Event;
@@ -31,9 +31,9 @@ const MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9: usize = 1_000;
 pub const MAX_SOURCE_ITEMS: usize = 100_000;
 /// Like [`MAX_SOURCE_ITEMS`], without former meters.
 pub const MAX_SOURCE_ITEMS_BEFORE_RULES_9: usize = 20_000;
-/// Since rules version 8, bound accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
-/// that an unbound account cannot take all of the capacity.
-const BOUND_FACTOR: usize = 2;
+/// Since rules version 8, scoped accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
+/// that an unscoped account cannot take all of the capacity.
+const SCOPED_FACTOR: usize = 2;
 /// Number of days for which a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
 /// Maximum length of a meter's name or a license's text, in characters.
@@ -233,7 +233,7 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
     check_new_name(state.rules, "source", &source)?;
-    let factor = if state.rules.has_account_limits() && is_bound(state, &actor.user) { BOUND_FACTOR } else { 1 };
+    let factor = if state.rules.has_account_limits() && is_scoped(state, &actor.user) { SCOPED_FACTOR } else { 1 };
     if !exists {
         check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
@@ -330,7 +330,7 @@ fn check_description(state: &State, name: &Name, description: &Description, most
     let series: BTreeSet<&Name> =
         old_series.map(|(name, _)| name).chain(meters.iter().map(|meter| &meter.name)).collect();
     let own = size(licenses.len(), meters.len(), series.len());
-    // Bound accounts may have exceeded `most`, which must not block a renewal on another source.
+    // Scoped accounts may have exceeded `most`, which must not block a renewal on another source.
     if known.is_none_or(|known| own > size_of(known)) || !state.rules.has_account_limits() {
         let others: usize =
             state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();

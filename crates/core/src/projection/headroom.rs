@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::domain::account::binding;
+use crate::domain::account::scope;
 use crate::domain::accounting::adjustment;
 use crate::domain::event::DayUse;
 use crate::domain::name::{Map, Name};
@@ -27,13 +27,13 @@ impl<'a> Headroom<'a> {
     /// Returns the pools of these slaves and of all patterns, as far as the user's binding allows.
     #[must_use]
     pub fn of(state: &'a State, user: &str, slaves: Vec<String>) -> Headroom<'a> {
-        let own = binding::own_slave(state, user);
+        let own = scope::own_slave(state, user);
         let prefix = own.as_deref().map_or(Some(""), pattern::prefix);
         let only_slave = own.as_ref().filter(|own| prefix.is_none() && !own.is_empty());
         let mut headroom = Headroom::default();
         for name in slaves.into_iter().chain(only_slave.map(ToString::to_string)) {
             let id = known_as(state, &name);
-            if own.as_ref().is_some_and(|own| !binding::allows(state, own, &id)) {
+            if own.as_ref().is_some_and(|own| !scope::allows(state, own, &id)) {
                 headroom.denied.push(name);
                 continue;
             }

@@ -70,7 +70,11 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
         free_workers: seat_type.workers.saturating_sub(tally.workers),
         estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
     };
-    let Some(free) = view.bound.map(|_| state.seats.free_tokens(&seat_type.name, state.now)) else { return view };
+    if view.bound.is_none() {
+        return view;
+    }
+
+    let free = state.seats.free_bound_workers(&seat_type.name, state.now);
     TypeView { used: tally.workers, free, free_workers: free, ..view }
 }
 

@@ -114,14 +114,15 @@ impl Flusher {
             shared: Arc::clone(shared),
             flush_policy,
             written: None,
-            flushed: Instant::now(),
-            last: Instant::now(),
+            last_flush: Instant::now(),
+            last_checkpoint: Instant::now(),
             // All nodes apply the same entries, so without an offset they would all checkpoint and slow down at once.
             checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
             bytes_at_checkpoint: 0,
             extra: Extra::from_now(shared),
             checkpoint: None,
         };
+
         let supervised = Arc::clone(shared);
         let run = move || stop_on_panic(&supervised, "write-behind", || worker.run(&orders));
         let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(run)?;
@@ -131,10 +132,15 @@ impl Flusher {
 
     /// Records that everything up to `position` is on disk. Returns true if the flushed position advanced.
     pub(crate) fn mark_flushed(&self, position: &Position) -> bool {
-        let (index, mut before) = (position.log.map_or(0, |log| log.index), 0);
+        let index = position.log.map_or(0, |log| log.index);
+
         // A flush may finish after a newer snapshot was installed, so never move the position backward.
-        self.flushed.send_modify(|flushed| before = std::mem::replace(flushed, index.max(*flushed)));
-        index > before
+        let mut has_advanced = false;
+        self.flushed.send_modify(|flushed| {
+            has_advanced = index > *flushed;
+            *flushed = index.max(*flushed);
+        });
+        has_advanced
     }
 
     /// Sends a request to the flusher. The request is ignored if the thread has exited.
@@ -169,8 +175,8 @@ struct Worker {
     flush_policy: FlushPolicy,
     /// The position up to which records have been written to the database, though not necessarily flushed.
     written: Option<Position>,
-    flushed: Instant,
-    last: Instant,
+    last_flush: Instant,
+    last_checkpoint: Instant,
     /// Offset added to this node's count of log bytes, so that nodes write their checkpoints at different times.
     checkpoint_offset: u64,
     /// The log byte count when the last checkpoint began.
@@ -200,8 +206,14 @@ impl Extra {
 
     /// Returns true if the state is small and either a new day has begun or the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
-        self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
-        let Some(bytes) = self.bytes.filter(|bytes| *bytes <= MAX_SMALL_STATE_BYTES) else { return false };
+        if self.bytes.is_none() {
+            self.bytes = newest_bytes(shared).ok();
+        }
+        let Some(bytes) = self.bytes else { return false };
+        if bytes > MAX_SMALL_STATE_BYTES {
+            return false;
+        }
+
         let now = Extra::from_now(shared);
         let has_grown = now.log_bytes - self.log_bytes >= MIN_EXTRA_BYTES.max(MIN_EXTRA_RATIO * bytes);
         now.day_closed != self.day_closed || (has_grown && now.at - self.at >= MIN_EXTRA_INTERVAL)
@@ -237,22 +249,28 @@ impl Worker {
         }
     }
 
+    /// Writes new records, then flushes the database and begins a checkpoint if these are due.
     fn tick(&mut self) {
-        let done =
-            if self.flushed.elapsed() >= self.flush_policy.flush { self.flush().map(|_| ()) } else { self.write() };
-        let failed = |what: &str, error: Unreadable| match error {
+        let is_flush_due = self.last_flush.elapsed() >= self.flush_policy.flush;
+        let written = if is_flush_due { self.flush().map(drop) } else { self.write() };
+        if let Err(error) = written {
+            self.fail("cannot write the journal", error);
+            return;
+        }
+
+        match self.checkpoint_due() {
+            Ok(true) => self.checkpoint(),
+            Ok(false) if !self.is_writing_checkpoint() && self.extra.is_due(&self.shared) => self.write_checkpoint(),
+            Ok(false) => {}
+            Err(error) => self.fail("cannot read the last checkpoint", error),
+        }
+    }
+
+    fn fail(&self, context: &str, error: Unreadable) {
+        match error {
             // A snapshot is being installed, and the new database already includes these records.
             Unreadable::Closed => {}
-            error => self.shared.fail(&format!("{what}: {error}")),
-        };
-        match done.map(|()| self.checkpoint_due()) {
-            Ok(Ok(true)) => self.checkpoint(),
-            Ok(Ok(false)) if !self.is_writing_checkpoint() && self.extra.is_due(&self.shared) => {
-                self.write_checkpoint()
-            }
-            Ok(Ok(false)) => {}
-            Ok(Err(error)) => failed("cannot read the last checkpoint", error),
-            Err(error) => failed("cannot write the journal", error),
+            error => self.shared.fail(&format!("{context}: {error}")),
         }
     }
 
@@ -264,8 +282,9 @@ impl Worker {
         if self.is_writing_checkpoint() {
             return Ok(false);
         }
-        let grown = self.counted() - self.bytes_at_checkpoint;
-        let since = self.last.elapsed();
+
+        let grown = self.staggered_log_bytes() - self.bytes_at_checkpoint;
+        let since = self.last_checkpoint.elapsed();
         // If no checkpoint is due even with a size of zero, there is no need to read the actual size.
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
@@ -273,7 +292,7 @@ impl Worker {
         Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_bytes(&self.shared)?))
     }
 
-    fn counted(&self) -> u64 {
+    fn staggered_log_bytes(&self) -> u64 {
         self.shared.counters.log_bytes() + self.checkpoint_offset
     }
 
@@ -296,14 +315,17 @@ impl Worker {
 
     fn flush(&mut self) -> Result<Position, Unreadable> {
         self.write()?;
-        let begun = Instant::now();
+
+        let started = Instant::now();
         #[cfg(test)]
         crate::store::slow_disk::wait(&self.shared.dirs.root);
         self.shared.journal.with_db(|db| db.flush())?;
-        self.flushed = Instant::now();
+        self.last_flush = Instant::now();
+
+        // The Raft log may only be purged up to this position, because it has the only durable copy of later writes.
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
         if self.shared.flusher.mark_flushed(&position) {
-            histogram!(metrics::DB_FLUSH).record(begun.elapsed());
+            histogram!(metrics::DB_FLUSH).record(started.elapsed());
         }
         Ok(position)
     }
@@ -314,8 +336,9 @@ impl Worker {
         if self.is_writing_checkpoint() {
             return;
         }
-        self.last = Instant::now();
-        self.bytes_at_checkpoint = self.counted();
+
+        self.last_checkpoint = Instant::now();
+        self.bytes_at_checkpoint = self.staggered_log_bytes();
         self.write_checkpoint();
     }
 
@@ -329,6 +352,7 @@ impl Worker {
                 // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
                 return;
             }
+
             let seq = frozen.state.heads.seq;
             // The checkpoint must not become valid until all the rows that it covers are in the database.
             let done = shared.journal.write_tail().and_then(|position| {
@@ -339,6 +363,7 @@ impl Worker {
                     kept_checkpoints::thin_out(db, &position.days, &frozen.state.settings)
                 })
             });
+
             match done {
                 Ok(()) => {
                     gauge!(metrics::SNAPSHOT_LAST_SUCCESS).set(metrics::value(crate::cluster::clock::wall().0 / 1000))
@@ -347,6 +372,7 @@ impl Worker {
                 Err(error) => shared.fail(&format!("cannot write a checkpoint: {error}")),
             }
         };
+
         let work = move || stop_on_panic(&shared, "checkpoint", || write(&shared));
         match std::thread::Builder::new().name("checkpoint".to_owned()).spawn(work) {
             Ok(thread) => self.checkpoint = Some(thread),

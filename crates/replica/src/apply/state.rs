@@ -93,6 +93,7 @@ impl AppliedState {
     /// Returns an immutable copy for readers.
     #[must_use]
     pub(crate) fn publish(&self, position: &Position) -> FrozenState {
+        // These clones are cheap, because the large collections share their contents until they are modified.
         FrozenState {
             state: Arc::new(self.ledger.state.clone()),
             usage: Arc::new(self.usage.clone()),
@@ -129,6 +130,7 @@ impl AppliedState {
         if replayed.map_err(malformed)? != *stored {
             return Err(ReplayError::BrokenChain(stored.seq));
         }
+
         // The record may hold the request's original rows, which can contain more distinct names than the usage history
         // tracks.
         squash(&mut reports, self.ledger.state.settings.squash_threshold);
@@ -147,6 +149,7 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
     for chunk in encode_chunks(&frozen.state) {
         tagged(STATE, &chunk)?;
     }
+
     let usage = codec::encode(USAGE_FORMAT, &*frozen.usage);
     usage.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(USAGE, chunk))?;
     if frozen.usage.hours.since().is_some() {
@@ -164,6 +167,7 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
     if let Some(indexes) = &frozen.usage.archived_indexes {
         codec::encode(USAGE_FORMAT, indexes).chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(INDEXES, chunk))?;
     }
+
     if !frozen.state.rules.checkpoints_slave_usage() || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
@@ -184,6 +188,7 @@ pub(crate) fn from_chunks(
 ) -> Result<AppliedState, Unloadable> {
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("cannot be decoded: {error}"));
+
     let mut state = Loader::default();
     let mut usage = Vec::new();
     let mut slaves = Vec::new();
@@ -205,6 +210,7 @@ pub(crate) fn from_chunks(
             Some(_) | None => return Err(damaged("has a chunk of an unknown type")),
         }
     }
+
     let state = state.finish().map_err(broken)?;
     if state.heads.seq != seq {
         return Err(damaged("contains the state as of a different record"));
@@ -212,6 +218,8 @@ pub(crate) fn from_chunks(
     if scope == Scope::WithoutUsage {
         return Ok(AppliedState { ledger: Ledger { state }, usage: UsageHistory::default() });
     }
+
+    // The optional parts have no chunks in a checkpoint from before they were tracked.
     let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
     if !hours.is_empty() {
         usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(broken)?;
@@ -245,6 +253,7 @@ pub(crate) fn load(
     };
     let position = Position::decode(&position)
         .map_err(|error| Unloadable::Damaged(format!("cannot decode the state database's position: {error}")))?;
+
     let mut applied_state = AppliedState::default();
     for checkpoint in db.checkpoints()?.iter().filter(|checkpoint| checkpoint.seq() <= position.seq) {
         match read(checkpoint, Scope::Everything) {
@@ -255,6 +264,7 @@ pub(crate) fn load(
             Err(error) => tracing::error!(%error, "cannot read a checkpoint; using the previous one"),
         }
     }
+
     let from = applied_state.ledger.state.heads.seq;
     let total = position.seq - from;
     while applied_state.ledger.state.heads.seq < position.seq {

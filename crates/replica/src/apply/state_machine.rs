@@ -63,19 +63,24 @@ struct Unpublished {
 
 impl Unpublished {
     /// Keeps the parts of a record that are needed for publishing and drops the rest.
-    fn take(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
+    fn add(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
         let Applied { record, stored } = applied;
         self.rows.push(stored);
+
         if let Outcome::Done(events) = &record.outcome {
-            events.iter().for_each(|event| self.notice(event, record.seq, days));
+            for event in events {
+                self.observe(event, record.seq, days);
+            }
         }
+
+        // Every node produces every record, but only the node that received the request has a caller to wake.
         if waiters.is_own(&record.intent) {
             self.own_records.push(record);
         }
     }
 
     /// Handles the events that concern the replica itself.
-    fn notice(&mut self, event: &Event, seq: u64, days: &mut Arc<Vec<(Day, u64)>>) {
+    fn observe(&mut self, event: &Event, seq: u64, days: &mut Arc<Vec<(Day, u64)>>) {
         if let Event::DayClosed(closed) = event {
             let days = Arc::make_mut(days);
             days.push((closed.day, seq));
@@ -99,9 +104,11 @@ impl Machine {
 
     /// Notifies the node when the rules have changed.
     fn notify_rules(&mut self, rules: u32) -> io::Result<()> {
-        if std::mem::replace(&mut self.rules, rules) == rules {
+        if self.rules == rules {
             return Ok(());
         }
+
+        self.rules = rules;
         match &self.shared.on_rules {
             Some(on_rules) => on_rules(rules).map_err(|error| self.fatal(&error.to_string())),
             None => Ok(()),
@@ -113,30 +120,33 @@ impl Machine {
         let published = Arc::new(loaded.publish(&position));
         self.applied_state = loaded;
         self.position = position;
+
         self.shared.clock.observe(&published.state);
         self.shared.published.begin_update().publish(published);
         self.shared.queue_watch.wake(&Departures::ANY);
     }
 
-    fn entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+    fn apply_entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
         match entry.payload {
             EntryPayload::Blank => {}
-            EntryPayload::Normal(batch) => self.batch(&batch, entry.log_id, unpublished)?,
+            EntryPayload::Normal(batch) => self.apply_batch(&batch, entry.log_id, unpublished)?,
             EntryPayload::Membership(membership) => {
                 let membership = StoredMembershipOf::<TypeConfig>::new(Some(entry.log_id), membership);
                 self.shared.members_changed(&membership);
                 self.position.membership = Arc::new(membership);
             }
         }
+
         self.position.log = Some(entry.log_id);
         Ok(())
     }
 
-    fn batch(&mut self, batch: &Batch, at: LogIdOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+    fn apply_batch(&mut self, batch: &Batch, at: LogIdOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
         unpublished.log_bytes += batch.0.len() as u64;
         let opened = ledger::open_batch(&batch.0).map_err(EntryError::Malformed);
-        let decided = opened.and_then(|(stamp, intents)| self.decide(&stamp, intents, unpublished));
+        let decided = opened.and_then(|(stamp, intents)| self.apply_intents(&stamp, intents, unpublished));
         decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", at.index)))?;
+
         self.notify_rules(self.applied_state.ledger.state.rules)?;
         self.position.seq = self.applied_state.ledger.state.heads.seq;
         if let Some(seq) = unpublished.mark_seq.take() {
@@ -148,22 +158,30 @@ impl Machine {
     }
 
     /// Decides the outcome of each intent and applies the resulting records.
-    fn decide(
+    fn apply_intents(
         &mut self,
         stamp: &Stamp,
         intents: impl Iterator<Item = Result<Intent, Malformed>>,
         unpublished: &mut Unpublished,
     ) -> Result<(), EntryError> {
         let Machine { shared, applied_state: state, position, rules: _ } = self;
-        let mut broken = None;
-        let intents =
-            intents.map_while(|intent| intent.map_err(|error| broken = Some(EntryError::Malformed(error))).ok());
+
+        // Intents are decoded as the ledger consumes them, so a decoding error can only be returned afterwards.
+        let mut result = Ok(());
+        let intents = intents.map_while(|intent| match intent {
+            Ok(intent) => Some(intent),
+            Err(error) => {
+                result = Err(EntryError::Malformed(error));
+                None
+            }
+        });
+
         // A panic in a rule would recur on every node and after every restart, so report the entry and stop.
         catch_unwind(AssertUnwindSafe(|| {
-            state.apply(stamp, intents, |applied| unpublished.take(applied, &shared.waiters, &mut position.days));
+            state.apply(stamp, intents, |applied| unpublished.add(applied, &shared.waiters, &mut position.days));
         }))
-        .map_err(|_gone| EntryError::Panic)?;
-        broken.map_or(Ok(()), Err)
+        .map_err(|_panic| EntryError::Panic)?;
+        result
     }
 
     /// Applies entries until it is time to publish, then publishes the new state.
@@ -174,18 +192,24 @@ impl Machine {
         let shared = Arc::clone(&self.shared);
         // Yield to threads that were just woken: they may be queued on this CPU core even if another core is idle.
         thread::yield_now();
+
         let update = shared.published.begin_update();
         let mut unpublished = Unpublished::default();
         let mut responders = Vec::new();
         for (entry, responder) in entries {
-            self.entry(entry, &mut unpublished)?;
-            responders.extend(responder);
+            self.apply_entry(entry, &mut unpublished)?;
+            if let Some(responder) = responder {
+                responders.push(responder);
+            }
             if unpublished.rows.len() >= PUBLISH_AFTER_RECORDS {
                 break;
             }
         }
+
         self.publish(unpublished, update);
-        responders.into_iter().for_each(|responder| responder.send(()));
+        for responder in responders {
+            responder.send(());
+        }
         Ok(())
     }
 
@@ -195,11 +219,13 @@ impl Machine {
         self.shared.clock.observe(&published.state);
         self.shared.outages.committed();
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
+
         // Append to the journal and publish before waking the callers, so that each caller can read its own write.
         self.shared.journal.append(rows, self.position.clone());
         update.publish(Arc::clone(&published));
-        self.shared.waiters.answer(own_records, &published);
+        self.shared.waiters.complete(own_records, &published);
         self.shared.queue_watch.wake(&departures);
+
         if settings_changed {
             // Propose an empty batch, so that its stamp records the end of the current day in the new time zone.
             self.shared.proposals.tick();
@@ -240,7 +266,7 @@ async fn next_entries<Strm>(entries: &mut Strm) -> io::Result<Vec<EntryResponder
 where
     Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin,
 {
-    let mut some = Vec::new();
+    let mut chunk = Vec::new();
     let mut bytes = 0;
     while bytes < PUBLISH_AFTER_BYTES
         && let Some(next) = entries.try_next().await?
@@ -248,9 +274,9 @@ where
         if let EntryPayload::Normal(batch) = &next.0.payload {
             bytes += batch.0.len();
         }
-        some.push(next);
+        chunk.push(next);
     }
-    Ok(some)
+    Ok(chunk)
 }
 
 impl RaftStateMachine<TypeConfig> for Machine {
@@ -267,24 +293,28 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let begun = Instant::now();
+        let started = Instant::now();
         let from = self.position.seq;
+
         let mut has_published = false;
         loop {
-            let mut some = next_entries(&mut entries).await?.into_iter();
-            if some.len() == 0 {
+            let mut chunk = next_entries(&mut entries).await?.into_iter();
+            if chunk.len() == 0 {
                 break;
             }
-            while some.len() > 0 {
-                if std::mem::replace(&mut has_published, true) {
+
+            while chunk.len() > 0 {
+                if has_published {
                     // Let the callers that were just woken run before more entries are applied.
                     tokio::task::yield_now().await;
                 }
-                self.apply_until_publish(&mut some)?;
+                self.apply_until_publish(&mut chunk)?;
+                has_published = true;
             }
         }
+
         let counters = &self.shared.counters;
-        counters.apply_duration.record(begun.elapsed());
+        counters.apply_duration.record(started.elapsed());
         counters.apply_batch.record(metrics::value(self.position.seq - from));
         Ok(())
     }
@@ -306,20 +336,23 @@ impl RaftStateMachine<TypeConfig> for Machine {
             }
             serves
         });
+
         let wanted = meta.clone();
         let installed = tokio::task::spawn_blocking(move || snapshot::install(&shared, &wanted, &snapshot));
         let (loaded, position) = installed.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+
         self.notify_rules(loaded.ledger.state.rules)?;
         self.shared.members_changed(&position.membership);
         self.restart_from(loaded, position);
         self.shared.propose_again();
+
         if was_serving {
             self.shared.phase.send_if_modified(|phase| {
-                let back = *phase == Phase::CatchingUp;
-                if back {
+                let is_catching_up = *phase == Phase::CatchingUp;
+                if is_catching_up {
                     *phase = Phase::Serving;
                 }
-                back
+                is_catching_up
             });
         }
         Ok(())

@@ -138,6 +138,7 @@ impl LogStore {
     pub(crate) fn start(db: LogDb, mut wal: Wal, options: LogOptions) -> Result<Self, StoreError> {
         let (mut found, last_record) = recovery::recover(&db, &mut wal)?;
         found.cache.limit(options.cache_bytes);
+
         let shared = Arc::new(SharedLog::new(db, found, last_record.last));
         let writer = Arc::new(LogWriter::start(Arc::clone(&shared), wal, last_record, options)?);
         Ok(Self { shared, writer })
@@ -176,6 +177,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
+
         let before = self.shared.view_mut().vote.replace(*vote);
         // Marking an existing vote as committed need not be durable: it does not change which node this one voted for,
         // and the leader announces its election again after a restart. Skipping the write saves each node two syncs
@@ -183,9 +185,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
             return Ok(());
         }
-        let begin = Instant::now();
+
+        let started = Instant::now();
         self.writer.wait(|done| Job::Commit { change: Change::Vote(*vote), done }).await?;
-        self.shared.view_mut().vote_sync = Some(VoteSync { ended: Instant::now(), took: begin.elapsed() });
+        self.shared.view_mut().vote_sync = Some(VoteSync { ended: Instant::now(), took: started.elapsed() });
         Ok(())
     }
 
@@ -206,6 +209,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         self.shared.refuse_after_failure()?;
+
         let mut added = Vec::new();
         let mut wal_entries = Vec::new();
         let mut last = self.shared.view().last;
@@ -217,10 +221,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             added.push((entry, bytes.len()));
             wal_entries.push(WalEntry { index, bytes: bytes.into() });
         }
+
+        // The entries are readable before they are durable, so a leader can replicate them while its own disk syncs.
         if !added.is_empty() {
             self.shared.stats.count(&added);
             self.shared.view_mut().append(added);
         }
+
+        // This node only counts toward a majority once the writer has synced the entries and called `callback`.
         let change = Change::Entries { last, entries: wal_entries };
         self.writer.send(Job::Commit { change, done: Completion::Openraft(callback) });
         Ok(())
@@ -230,14 +238,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if state::next_index(last_log_id) >= state::next_index(self.shared.view().last) {
             return Ok(());
         }
+
         // Peers compare their histories before they exchange entries, so this is only the last line of defense.
         if state::next_index(last_log_id) < state::next_index(self.shared.view().committed) {
             return Err(io::Error::other("the leader's log conflicts with entries that this node has committed"));
         }
+
         self.writer.wait(|done| Job::Truncate { to: last_log_id, done }).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        // Read both under one lock, which must be released before the view is modified below.
         let (first, last) = {
             let view = self.shared.view();
             (state::next_index(view.purged), view.last)
@@ -246,6 +257,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if first >= end {
             return Ok(());
         }
+
         self.shared.refuse_after_failure()?;
         self.shared.view_mut().purge(log_id);
         if state::next_index(last) <= end {

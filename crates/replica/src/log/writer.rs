@@ -88,6 +88,7 @@ impl LogWriter {
         let LogOptions { move_interval, on_sync, .. } = options;
         let mut worker =
             Worker { shared, wal, last_record, is_flushing: false, move_interval, moved: Instant::now(), on_sync };
+
         let thread = thread::Builder::new().name("log-sync".to_owned()).spawn(move || worker.run(&inbox));
         let thread = thread.map_err(|error| StoreError::Refused {
             doing: "start a thread for",
@@ -150,12 +151,11 @@ struct Group {
 impl Worker {
     fn run(&mut self, inbox: &Receiver<Job>) {
         let mut group = Group::default();
-        while let Ok(first) = inbox.try_recv().or_else(|_| {
-            self.free_wal_space();
-            self.shared.sync_times.end();
-            inbox.recv()
-        }) {
+        while let Some(first) = self.next_job(inbox) {
             self.shared.sync_times.begin();
+
+            // All commits that were queued during the last sync share the next one. A truncation or purge ends the
+            // group, because it must not overtake earlier commits.
             let mut stop = false;
             for job in std::iter::once(first).chain(inbox.try_iter()) {
                 match job {
@@ -174,25 +174,43 @@ impl Worker {
                     Job::Stop => stop = true,
                 }
             }
+
             self.commit(mem::take(&mut group));
             if stop {
                 break;
             }
         }
+
         self.save_committed();
     }
 
+    /// Waits for the next job, and frees WAL space first if none is queued. Returns `None` if the queue is closed.
+    fn next_job(&mut self, inbox: &Receiver<Job>) -> Option<Job> {
+        if let Ok(job) = inbox.try_recv() {
+            return Some(job);
+        }
+
+        self.free_wal_space();
+        self.shared.sync_times.end();
+        inbox.recv().ok()
+    }
+
+    /// Makes a group of changes durable, and only then acknowledges them.
     fn commit(&mut self, group: Group) {
         if group.completions.is_empty() {
             return;
         }
-        let begin = Instant::now();
+
+        let started = Instant::now();
         let result = self.make_durable(group.changes);
         if result.is_ok() {
-            let took = begin.elapsed();
+            let took = started.elapsed();
             self.shared.sync_times.record(took);
-            self.on_sync.iter().for_each(|observe| observe(took));
+            if let Some(on_sync) = &self.on_sync {
+                on_sync(took);
+            }
         }
+
         for done in group.completions {
             done.complete(result.clone());
         }
@@ -200,6 +218,7 @@ impl Worker {
 
     fn make_durable(&mut self, group: Vec<Change>) -> Result<(), StoreError> {
         self.shared.refuse_after_failure()?;
+
         let mut values = LogBatch::default();
         for change in &group {
             match change {
@@ -213,6 +232,8 @@ impl Worker {
         if !values.is_empty() {
             self.sync(values)?;
         }
+
+        // Each WAL record costs a sync, so merge the changes into as few records as possible.
         let mut record = self.last_record.clone();
         for change in group {
             match change {
@@ -240,21 +261,26 @@ impl Worker {
         if record == self.last_record {
             return Ok(record);
         }
+
         if !self.fits_one_record(bytes_of(&record.entries)) {
             // The entries are too large for any WAL record, so flush them and all earlier entries to the database.
             record.entries.clear();
             while self.write_oldest()? {}
             self.flush(LogDb::flush)?;
         }
+
+        // Free the oldest segments. Their entries must be durable in the database before they are overwritten.
         while self.wal.is_full() {
             self.write_oldest()?;
             self.flush(LogDb::flush)?;
             self.release_flushed();
         }
+
         let appended = self.wal.append(state::next_index(record.last), |pages| record.put(pages));
         appended.map_err(|error| self.shared.fail(&error))?;
         self.shared.stats.syncs.fetch_add(1, Relaxed);
         self.shared.acknowledge(record.last);
+
         record.entries.clear();
         self.last_record = record.clone();
         Ok(record)
@@ -275,9 +301,13 @@ impl Worker {
         if self.shared.refuse_after_failure().is_err() || (self.is_flushing && self.shared.db.is_flushing()) {
             return;
         }
-        if mem::take(&mut self.is_flushing) {
+
+        if self.is_flushing {
+            // The flush that an earlier call began has finished.
+            self.is_flushing = false;
             self.release_flushed();
         }
+
         if self.wal.is_filling() || self.moved.elapsed() >= self.move_interval {
             self.moved = Instant::now();
             self.is_flushing = self.write_oldest().and_then(|_| self.flush(LogDb::begin_flush)).is_ok();
@@ -291,6 +321,7 @@ impl Worker {
             (view.cache.read_unwritten(DATABASE_WRITE_BYTES), view.purged)
         };
         let Some(last) = entries.last() else { return Ok(false) };
+
         let mut batch = LogBatch::default();
         // Purged entries are skipped, but the purge job may still be queued. The database must record the purge before
         // the WAL releases those entries, or recovery would find a gap.
@@ -300,6 +331,7 @@ impl Worker {
         for entry in &entries {
             batch.put_entry(entry.log_id.index, &state::encode_entry(entry));
         }
+
         self.shared.write(batch)?;
         self.shared.view_mut().cache.set_written(last.log_id.index + 1);
         Ok(true)
@@ -327,6 +359,7 @@ impl Worker {
         if self.sync(values).is_err() {
             return;
         }
+
         let end = state::next_index(Some(purged));
         self.wal.release(end);
         if let Err(error) = self.shared.db.drop_before(end) {

@@ -136,6 +136,7 @@ impl Wal {
         };
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).map_err(error)?;
         file.set_len(shape.file_bytes()).map_err(error)?;
+
         let free =
             shape.segment_offsets().rev().map(|at| Segment { offset: at, used: 0, allocated: 0, end: 0 }).collect();
         let live = VecDeque::new();
@@ -160,6 +161,7 @@ impl Wal {
         if self.mark != FIRST_MARK {
             return Ok(self);
         }
+
         let old = self.path.as_path();
         let path = self.path.with_extension(COPY_EXTENSION);
         let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
@@ -186,6 +188,7 @@ impl Wal {
                 rest = &rest[pages_of(payload.len())..];
             }
         }
+
         copy.file.sync_all().map_err(error("sync"))?;
         fs::rename(&path, old).map_err(error("replace"))?;
         old.clone_into(&mut copy.path);
@@ -215,6 +218,7 @@ impl Wal {
         })?;
         let error = |error: io::Error| StoreError::system(WHAT, path, "read", &error);
         let damaged = |detail: String| StoreError::Damaged { what: WHAT, path: path.to_owned(), detail };
+
         let length = file.metadata().map_err(error)?.len();
         if length == (UNRELEASED_SEGMENTS * shape.segment_bytes) as u64 {
             return Err(StoreError::Unreleased { what: WHAT, path: path.to_owned() });
@@ -222,24 +226,30 @@ impl Wal {
         if length != shape.file_bytes() {
             return Err(damaged(format!("unexpected file size of {length} bytes")));
         }
+
         // Recovery must only see what is on disk. After a process crash the page cache may hold more, and after a
         // failed sync it holds pages that will never be written.
         file.sync_data().map_err(|error| StoreError::system(WHAT, path, "sync", &error))?;
         uncache(&file).map_err(error)?;
+
         let Some(mark) = find_mark(&file, shape).map_err(error)? else {
             return Err(damaged("none of its segments begins with a complete record".to_owned()));
         };
         let mut found = scan(&file, shape, mark).map_err(error)?;
         uncache(&file).map_err(error)?;
+
         let highest = found.iter().map(|found| found.highest).max().unwrap_or_default();
         found.sort_by_key(|found| found.last);
         let Some(newest) = found.last().filter(|newest| newest.used > 0) else {
             return Err(damaged("none of its segments begins with a complete record".to_owned()));
         };
         let lsn = newest.last;
+        // Each record is synced before the next one is written, so a crash can only damage the last one.
         if highest > lsn {
             return Err(damaged(format!("the data after record {lsn} is corrupt, but later records are intact")));
         }
+
+        // The live segments are those after the last gap in the sequence numbers.
         let gap = found.windows(2).rposition(|pair| pair[0].used == 0 || pair[0].last + 1 != pair[1].first);
         let live = found.split_off(gap.map_or(0, |before| before + 1));
         let segment =
@@ -267,6 +277,7 @@ impl Wal {
             let Segment { offset: at, used, .. } = self.live[nth];
             let read = self.file.read_exact_at(&mut bytes[..used], at);
             read.map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
+
             let mut rest = &bytes[..used];
             while !rest.is_empty() {
                 let (_, payload) = self.record(rest)?;
@@ -326,9 +337,11 @@ impl Wal {
     pub fn append(&mut self, end: u64, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), StoreError> {
         #[cfg(test)]
         super::slow_disk::wait(&self.path);
+
         // `O_DIRECT` with `O_DSYNC` was no faster.
         let written = self.write(payload).and_then(|()| self.file.sync_data());
         written.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
+
         self.lsn += 1;
         self.set_end(self.live.len() - 1, end);
         Ok(())
@@ -337,19 +350,23 @@ impl Wal {
     fn write(&mut self, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         frame(&mut self.pages, self.mark, self.lsn + 1, payload)?;
         let bytes = self.pages.len();
-        let most = self.shape.segment_bytes;
-        if bytes > most {
+        let segment_bytes = self.shape.segment_bytes;
+        if bytes > segment_bytes {
             return Err(io::Error::other(format!("no segment has room for {bytes} bytes")));
         }
-        if self.live.back().is_none_or(|newest| newest.used + bytes > most) {
+
+        if self.live.back().is_none_or(|newest| newest.used + bytes > segment_bytes) {
             let next = self.free.pop().ok_or_else(|| io::Error::other("no segment is free"))?;
             self.live.push_back(Segment { used: 0, ..next });
         }
+
         let newest = self.live.back_mut().expect("a segment has been started");
         if newest.used + bytes > newest.allocated {
-            newest.allocated = (newest.used + bytes).next_multiple_of(ALLOCATION_BYTES).min(most);
+            // Write extra zeros, so that the next few syncs do not have to allocate disk space.
+            newest.allocated = (newest.used + bytes).next_multiple_of(ALLOCATION_BYTES).min(segment_bytes);
             self.pages.resize(newest.allocated - newest.used, 0);
         }
+
         self.file.write_all_at(&self.pages, newest.offset + newest.used as u64)?;
         newest.used += bytes;
         Ok(())
@@ -402,9 +419,12 @@ fn frame(pages: &mut Vec<u8>, mark: Mark, lsn: u64, payload: impl FnOnce(&mut Ve
     pages.extend_from_slice(&lsn.to_be_bytes());
     pages.extend_from_slice(&[0; LENGTH_BYTES]);
     payload(pages);
+
+    // The payload is written directly into the buffer, so its length is only known now.
     let length = pages.len() - HEAD_BYTES;
     let field = u32::try_from(length).map_err(io::Error::other)?;
     pages[HEAD_BYTES - LENGTH_BYTES..HEAD_BYTES].copy_from_slice(&field.to_be_bytes());
+
     pages.extend_from_slice(&crc32(pages).to_be_bytes());
     pages.resize(pages_of(length), 0);
     Ok(())
@@ -417,8 +437,12 @@ fn unframe(mark: Mark, pages: &[u8]) -> Option<(u64, &[u8])> {
     let (length, rest) = rest.split_first_chunk::<4>()?;
     let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
     let (payload, rest) = rest.split_at_checked(length)?;
+
     let sum = u32::from_be_bytes(*rest.first_chunk::<SUM_BYTES>()?);
-    (crc32(&pages[..HEAD_BYTES + length]) == sum).then_some((u64::from_be_bytes(*lsn), payload))
+    if crc32(&pages[..HEAD_BYTES + length]) != sum {
+        return None;
+    }
+    Some((u64::from_be_bytes(*lsn), payload))
 }
 
 /// The result of scanning one segment.
@@ -442,12 +466,15 @@ struct SegmentScan {
 fn find_mark(file: &File, shape: Shape) -> io::Result<Option<Mark>> {
     let mut bytes = vec![0; shape.segment_bytes];
     for at in shape.segment_offsets() {
-        if is_written(file, at..at + shape.segment_bytes as u64)? {
-            file.read_exact_at(&mut bytes, at)?;
-            let mark = bytes.first_chunk().copied().filter(|&mark| unframe(mark, &bytes).is_some());
-            if mark.is_some() {
-                return Ok(mark);
-            }
+        if !is_written(file, at..at + shape.segment_bytes as u64)? {
+            continue;
+        }
+
+        file.read_exact_at(&mut bytes, at)?;
+        if let Some(&mark) = bytes.first_chunk()
+            && unframe(mark, &bytes).is_some()
+        {
+            return Ok(Some(mark));
         }
     }
     Ok(None)
@@ -475,6 +502,7 @@ fn is_written(file: &File, part: Range<u64>) -> io::Result<bool> {
     if page != [0; PAGE_BYTES] {
         return Ok(true);
     }
+
     match seek(file, SeekFrom::Data(part.start)) {
         Ok(data) => Ok(data < part.end),
         Err(Errno::NXIO) => Ok(false),
@@ -491,11 +519,15 @@ impl SegmentScan {
                 offset_in_segment += PAGE_BYTES;
                 continue;
             };
+
             let follows = offset_in_segment == found.used && (offset_in_segment == 0 || lsn == found.last + 1);
             offset_in_segment += pages_of(payload.len());
             if follows {
-                (found.last, found.used) = (lsn, offset_in_segment);
-                found.first = if found.first == 0 { lsn } else { found.first };
+                if found.first == 0 {
+                    found.first = lsn;
+                }
+                found.last = lsn;
+                found.used = offset_in_segment;
             }
             found.highest = found.highest.max(lsn);
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use quartermaster_core::domain::ledger::encode_batch;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Calendar;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
@@ -20,7 +21,6 @@ use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::Batch;
 use crate::{Unavailable, ignore, next_calendar};
-use quartermaster_core::domain::rules::Rules;
 
 /// Maximum number of intents in one log entry. Large enough that many writes share a disk sync, and small enough that
 /// applying the entry takes well under 20 ms.
@@ -60,7 +60,7 @@ enum Item {
 
 /// The reply channel of a forwarded batch.
 struct Forwarder {
-    answer: oneshot::Sender<Attempt>,
+    sender: oneshot::Sender<Attempt>,
     /// The batch holds the permit rather than the RPC, because the RPC may be cancelled while the batch is still
     /// queued.
     _permit: OwnedSemaphorePermit,
@@ -68,7 +68,7 @@ struct Forwarder {
 
 impl Forwarder {
     fn reply(self, attempt: Attempt) {
-        ignore(self.answer.send(attempt));
+        ignore(self.sender.send(attempt));
     }
 }
 
@@ -109,9 +109,12 @@ impl Proposals {
             // A follower sends an empty batch to check whether the queue has room.
             return Some(Attempt::NotProposed);
         }
-        let (answer, result) = oneshot::channel();
-        let sent = self.items.send(Item::Forwarded(intents, Forwarder { answer, _permit: permit })).is_ok();
-        Some(if sent { result.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
+
+        let (sender, result) = oneshot::channel();
+        if self.items.send(Item::Forwarded(intents, Forwarder { sender, _permit: permit })).is_err() {
+            return Some(Attempt::NotProposed);
+        }
+        Some(result.await.unwrap_or(Attempt::Unclear))
     }
 
     /// Takes all permits for forwarded batches, and holds them until the returned value is dropped.
@@ -143,15 +146,17 @@ struct PendingBatch {
 
 impl PendingBatch {
     /// Adds an item to the batch, or gives the item back if it does not fit.
-    fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
+    fn add(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
         let is_rejected = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_correct_time(intent);
         match item {
             Item::Own(number) => {
-                let intent = shared.waiters.take(number)?;
+                // Skip the intent if its caller is no longer waiting.
+                let intent = shared.waiters.start_attempt(number)?;
                 if is_rejected(&intent) {
-                    shared.waiters.refuse(number, Unavailable::TimeNotSet);
+                    shared.waiters.reject(number, Unavailable::TimeNotSet);
                     return None;
                 }
+
                 self.bytes += intent.len();
                 self.numbers.push(number);
                 self.intents.push(intent);
@@ -160,9 +165,11 @@ impl PendingBatch {
                 let bytes: usize = intents.iter().map(Bytes::len).sum();
                 let has_room =
                     self.bytes + bytes <= MAX_BATCH_BYTES && self.intents.len() + intents.len() <= MAX_BATCH_INTENTS;
+                // An empty batch accepts any size, or an oversized item would never be proposed.
                 if !has_room && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
+
                 // Nodes older than 0.3 forward intents that should have been rejected. Drop only those intents, so that
                 // a login in the same batch still succeeds.
                 let count = intents.len();
@@ -172,6 +179,7 @@ impl PendingBatch {
                     left if left < count => forwarder.reply(Attempt::Unclear),
                     _all => self.forwarded.push(forwarder),
                 }
+
                 self.bytes += bytes;
                 self.intents.extend(intents);
             }
@@ -196,23 +204,28 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     // A step of cluster time or the end of an outage must be recorded by exactly one batch, so batches must not overlap
     // while either is pending.
     let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
+
     loop {
         let first = match left_over.take() {
             Some(item) => Some(item),
             None => window.meanwhile(queue.recv()).await,
         };
         let Some(first) = first else { return };
+
+        // The batches in flight are futures of this task, so every wait goes through `window`, which polls them.
         window.room(may_overlap).await;
         window.meanwhile(wait_to_fill(&queue)).await;
+
         let mut pending = PendingBatch::default();
         let time = clock_sync::status(&shared);
-        left_over = pending.take(first, &shared, time);
+        left_over = pending.add(first, &shared, time);
         while left_over.is_none()
             && !pending.is_full()
             && let Ok(item) = queue.try_recv()
         {
-            left_over = pending.take(item, &shared, time);
+            left_over = pending.add(item, &shared, time);
         }
+
         if !pending.is_empty() {
             window.push(pending.bytes, propose(&shared, pending, time));
         }
@@ -226,6 +239,7 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
     let mut leadership = shared.leadership.subscribe();
     let leader = leadership.borrow_and_update().leader;
     let count = intents.len();
+
     let attempt = match leader {
         Some(_) if time == TimeStatus::Unpolled => Attempt::NotProposed,
         // The leader proposes even if cluster time is behind, because this batch's stamp applies the pending time step.
@@ -241,6 +255,7 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
         }
         Some(_) | None => Attempt::NotProposed,
     };
+
     shared.counters.proposed(count, attempt);
     for forwarder in forwarded {
         forwarder.reply(attempt);
@@ -251,41 +266,54 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
         }
         return attempt == Attempt::Committed;
     }
+
     if attempt == Attempt::NotProposed {
         shared.waiters.attempt_failed(&numbers);
     }
-    let another = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
-    ignore(timeout(RETRY_DELAY, another).await);
+    let new_leader = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
+    ignore(timeout(RETRY_DELAY, new_leader).await);
+
     // Retrying after an unknown outcome is safe, because the ledger recognizes an intent id that it has already
     // applied.
-    numbers.into_iter().for_each(|number| shared.proposals.propose(number));
+    for number in numbers {
+        shared.proposals.propose(number);
+    }
     false
 }
 
 /// Stamps the batch with cluster time and appends it to the log as one entry. Runs on the leader.
 async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus) -> Attempt {
-    let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
+    let Some(raft) = shared.raft() else { return Attempt::NotProposed };
+    let Some(zone) = shared.zone() else { return Attempt::NotProposed };
     if !election::has_lease(shared, raft) {
         return Attempt::NotProposed;
     }
-    let Calendar { today: open, ends, .. } = shared.published.newest().state.calendar;
+
+    // The time is part of the entry, so that every node decides with the same timestamp, whatever its clock says.
+    let Calendar { today, ends, .. } = shared.published.newest().state.calendar;
     let before = shared.clock.now();
-    let mut stamp = shared.clock.stamp(&zone, open);
+    let mut stamp = shared.clock.stamp(&zone, today);
+
+    // Clients cannot renew their leases during an outage, so the stamp tells the ledger to extend them.
     if time == TimeStatus::MustBeSet || Duration::from_millis(stamp.at.0.saturating_sub(before.0)) >= OUTAGE {
         shared.outages.note();
     }
     let outage = shared.outages.unrecorded();
     stamp.after_outage = outage.is_some() && shared.published.newest().state.rules.extends_leases_after_outage();
+
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
     }
+
     let batch = encode_batch(&stamp, intents);
-    let began = Instant::now();
+    let started = Instant::now();
     match timeout(ATTEMPT_TIMEOUT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => {
-            shared.commits.note(began.elapsed());
+            shared.commits.note(started.elapsed());
             shared.clock.stamp_applied(&stamp);
-            outage.into_iter().for_each(|outage| shared.outages.recorded(outage));
+            if let Some(outage) = outage {
+                shared.outages.recorded(outage);
+            }
             Attempt::Committed
         }
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::NotProposed,

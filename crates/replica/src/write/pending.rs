@@ -46,8 +46,8 @@ struct Waiter {
     tried: bool,
     /// Number of attempts that may have appended, or may still append, the intent to the log: those in flight and those
     /// with an unknown outcome.
-    open: u32,
-    answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
+    open_attempts: u32,
+    sender: oneshot::Sender<Result<ProposalResult, Unavailable>>,
 }
 
 /// The pending proposals, keyed by intent number.
@@ -103,27 +103,28 @@ impl PendingProposals {
     }
 
     /// Registers an intent and returns the receiver for its result, or `None` if too many are already waiting.
-    pub(crate) fn wait(
+    pub(crate) fn register(
         &self,
         id: IntentId,
         intent: Bytes,
     ) -> Option<oneshot::Receiver<Result<ProposalResult, Unavailable>>> {
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let mut waiting = self.lock();
         if waiting.by_number.len() >= MAX_WAITING || waiting.bytes + intent.len() > MAX_WAITING_BYTES {
             return None;
         }
+
         waiting.bytes += intent.len();
-        waiting.by_number.insert(id.number, Waiter { intent, tried: false, open: 0, answer });
-        Some(answered)
+        waiting.by_number.insert(id.number, Waiter { intent, tried: false, open_attempts: 0, sender });
+        Some(receiver)
     }
 
     /// Starts an attempt and returns the intent to propose, or `None` if its caller is no longer waiting.
-    pub(crate) fn take(&self, number: u64) -> Option<Bytes> {
+    pub(crate) fn start_attempt(&self, number: u64) -> Option<Bytes> {
         let mut waiting = self.lock();
         let waiter = waiting.by_number.get_mut(&number)?;
         waiter.tried = true;
-        waiter.open += 1;
+        waiter.open_attempts += 1;
         Some(waiter.intent.clone())
     }
 
@@ -132,23 +133,25 @@ impl PendingProposals {
         let mut waiting = self.lock();
         for number in numbers {
             if let Some(waiter) = waiting.by_number.get_mut(number) {
-                waiter.open -= 1;
+                waiter.open_attempts -= 1;
             }
         }
     }
 
     /// Rejects an intent that was just taken for an attempt but will not be proposed. If an earlier attempt may still
     /// succeed, the caller gets [`Unavailable::Unknown`] instead of `why`.
-    pub(crate) fn refuse(&self, number: u64, why: Unavailable) {
+    pub(crate) fn reject(&self, number: u64, why: Unavailable) {
         if let Some(waiter) = self.lock().remove(number) {
-            ignore(waiter.answer.send(Err(if waiter.open > 1 { Unavailable::Unknown } else { why })));
+            // One of the open attempts is the one that is being rejected.
+            let error = if waiter.open_attempts > 1 { Unavailable::Unknown } else { why };
+            ignore(waiter.sender.send(Err(error)));
         }
     }
 
     /// Removes an intent whose caller gave up. Returns the intent's progress, or `None` if it has already completed.
     pub(crate) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
         let waiter = self.lock().remove(number)?;
-        Some(match waiter.open {
+        Some(match waiter.open_attempts {
             0 if waiter.tried => ProposalProgress::NotProposed,
             0 => ProposalProgress::Queued,
             _ => ProposalProgress::MaybeProposed,
@@ -162,15 +165,17 @@ impl PendingProposals {
     }
 
     /// Sends each record to the caller that is waiting for it.
-    pub(crate) fn answer(&self, records: Vec<Record>, published: &Arc<FrozenState>) {
+    pub(crate) fn complete(&self, records: Vec<Record>, published: &Arc<FrozenState>) {
+        // Take the lock once for all records, and release it before any caller is woken.
         let waiters: Vec<Option<Waiter>> = {
             let mut waiting = self.lock();
             records.iter().map(|record| waiting.remove(record.intent.number)).collect()
         };
+
         for (waiter, record) in waiters.into_iter().zip(records) {
-            let Some(Waiter { intent, answer, .. }) = waiter else { continue };
+            let Some(Waiter { intent, sender, .. }) = waiter else { continue };
             // The caller may have been cancelled.
-            ignore(answer.send(Ok(ProposalResult { record, intent, published: Arc::clone(published) })));
+            ignore(sender.send(Ok(ProposalResult { record, intent, published: Arc::clone(published) })));
         }
     }
 
@@ -178,8 +183,13 @@ impl PendingProposals {
     /// installed, because the skipped entries may have contained them.
     #[must_use]
     pub(crate) fn proposed_numbers(&self) -> Vec<u64> {
-        let mut numbers: Vec<u64> =
-            self.lock().by_number.iter().filter(|(_, waiter)| waiter.open > 0).map(|(&number, _)| number).collect();
+        let mut numbers: Vec<u64> = self
+            .lock()
+            .by_number
+            .iter()
+            .filter(|(_, waiter)| waiter.open_attempts > 0)
+            .map(|(&number, _)| number)
+            .collect();
         numbers.sort_unstable();
         numbers
     }
@@ -201,37 +211,37 @@ mod tests {
     fn waiting() -> (PendingProposals, IntentId, oneshot::Receiver<Result<ProposalResult, Unavailable>>) {
         let waiters = PendingProposals::new(1, 7);
         let id = waiters.next_id();
-        let answered = waiters.wait(id, Bytes::from_static(b"intent")).expect("there is room");
-        (waiters, id, answered)
+        let receiver = waiters.register(id, Bytes::from_static(b"intent")).expect("there is room");
+        (waiters, id, receiver)
     }
 
     #[test]
     fn giving_up_before_any_attempt_reports_queued() {
-        let (waiters, id, _answered) = waiting();
+        let (waiters, id, _receiver) = waiting();
         assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::Queued));
         assert_eq!(waiters.give_up(id.number), None);
     }
 
     #[test]
     fn giving_up_after_a_failed_attempt_reports_not_proposed() {
-        let (waiters, id, _answered) = waiting();
-        assert!(waiters.take(id.number).is_some());
+        let (waiters, id, _receiver) = waiting();
+        assert!(waiters.start_attempt(id.number).is_some());
         waiters.attempt_failed(&[id.number]);
         assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::NotProposed));
     }
 
     #[test]
     fn a_failed_attempt_does_not_cancel_an_earlier_unknown_one() {
-        let (waiters, id, _answered) = waiting();
-        assert!(waiters.take(id.number).is_some());
-        assert!(waiters.take(id.number).is_some());
+        let (waiters, id, _receiver) = waiting();
+        assert!(waiters.start_attempt(id.number).is_some());
+        assert!(waiters.start_attempt(id.number).is_some());
         waiters.attempt_failed(&[id.number]);
         assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::MaybeProposed));
     }
 
     #[test]
     fn a_record_is_delivered_to_its_waiting_caller() {
-        let (waiters, id, mut answered) = waiting();
+        let (waiters, id, mut receiver) = waiting();
         let kind = CommandKind::Mark;
         let outcome = Outcome::Done(Vec::new());
         let record = Record {
@@ -246,8 +256,8 @@ mod tests {
             is_demoted: false,
         };
         assert!(waiters.is_own(&record.intent));
-        waiters.answer(vec![record.clone()], &Arc::default());
-        assert_eq!(answered.try_recv().expect("an answer").expect("a record").record, record);
+        waiters.complete(vec![record.clone()], &Arc::default());
+        assert_eq!(receiver.try_recv().expect("a result").expect("a record").record, record);
         assert_eq!(waiters.count(), 0);
     }
 }

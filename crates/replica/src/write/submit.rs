@@ -16,21 +16,21 @@ use crate::types::SubmitWhen;
 use crate::{Reply, Unavailable, View, metrics};
 
 /// Unregisters a pending proposal on drop, so that a cancelled caller does not leak it.
-struct Waiting<'a> {
+struct WaiterGuard<'a> {
     shared: &'a Shared,
     id: IntentId,
 }
 
-impl Waiting<'_> {
+impl WaiterGuard<'_> {
     /// Stops waiting. Returns the intent's progress, or `None` if it has already completed.
     fn give_up(&self) -> Option<ProposalProgress> {
-        let reached = self.shared.waiters.give_up(self.id.number)?;
+        let progress = self.shared.waiters.give_up(self.id.number)?;
         counter!(metrics::RAFT_PROPOSALS, "result" => "timed_out").increment(1);
-        Some(reached)
+        Some(progress)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.give_up();
     }
@@ -38,9 +38,9 @@ impl Drop for Waiting<'_> {
 
 /// A proposed intent whose caller is waiting for its record.
 struct Proposed<'a> {
-    waiting: Waiting<'a>,
-    answered: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
-    begun: Instant,
+    guard: WaiterGuard<'a>,
+    receiver: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
+    started: Instant,
     /// The number of log bytes that this node had applied when the intent was proposed.
     applied: u64,
 }
@@ -57,8 +57,9 @@ pub(crate) fn submit_request<'a>(
     command: &Command,
     deadline: Instant,
 ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'a> {
+    // Propose outside the future, so that it does not borrow the command.
     let proposed = propose(shared, origin, actor, key, command, SubmitWhen::Serving);
-    async move { proposed?.answered(deadline).await }
+    async move { proposed?.wait(deadline).await }
 }
 
 /// Proposes the command immediately and returns a future that resolves once this node has applied it.
@@ -75,7 +76,7 @@ pub(crate) fn submit<'a>(
     when: SubmitWhen,
 ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'a> {
     let proposed = propose(shared, None, actor, key, command, when);
-    async move { proposed?.answered(deadline).await }
+    async move { proposed?.wait(deadline).await }
 }
 
 fn propose<'a>(
@@ -90,47 +91,55 @@ fn propose<'a>(
     if when == SubmitWhen::Serving {
         shared.check_quorum()?;
     }
+
+    // The intent is encoded once. Retries and the log entry reuse these bytes.
     let id = shared.waiters.next_id();
     let rules = shared.published.newest().state.rules;
     let intent = Intent::encode_parts(rules, id, actor, key, command, origin);
     if intent.len() > MAX_INTENT_BYTES {
         return Err(Unavailable::TooLarge { bytes: intent.len(), most: MAX_INTENT_BYTES });
     }
+
+    // Applied records stay in memory until the flusher has written them, so new writes must not outrun it.
     if shared.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
-    let begun = Instant::now();
+
+    let started = Instant::now();
     let applied = shared.counters.log_bytes();
     // Register the waiter before queueing the intent: the batcher skips numbers that have no waiter.
-    let answered = shared.waiters.wait(id, intent).ok_or(Unavailable::Busy)?;
-    let waiting = Waiting { shared, id };
+    let receiver = shared.waiters.register(id, intent).ok_or(Unavailable::Busy)?;
+    let guard = WaiterGuard { shared, id };
     shared.proposals.propose(id.number);
-    Ok(Proposed { waiting, answered, begun, applied })
+    Ok(Proposed { guard, receiver, started, applied })
 }
 
 impl Proposed<'_> {
-    async fn answered(self, deadline: Instant) -> Result<Reply, Unavailable> {
-        let Proposed { waiting, mut answered, begun, applied } = self;
-        let shared = waiting.shared;
-        let done = match timeout_at(deadline, &mut answered).await {
-            Ok(Ok(done)) => done,
+    async fn wait(self, deadline: Instant) -> Result<Reply, Unavailable> {
+        let Proposed { guard, mut receiver, started, applied } = self;
+        let shared = guard.shared;
+
+        let result = match timeout_at(deadline, &mut receiver).await {
+            Ok(Ok(result)) => result,
             // All waiters are dropped when the node stops.
             Ok(Err(_)) => return Err(Unavailable::Unknown),
-            Err(_) => match waiting.give_up() {
+            Err(_) => match guard.give_up() {
                 Some(ProposalProgress::NotProposed) if shared.busy.get() => return Err(Unavailable::Busy),
-                Some(reached) => return Err(timeout_error(reached, shared.counters.log_bytes() > applied)),
-                None => answered.try_recv().map_err(|_gone| Unavailable::Unknown)?,
+                Some(progress) => return Err(timeout_error(progress, shared.counters.log_bytes() > applied)),
+                // The waiter was removed just as the deadline passed, so its result may have arrived after all.
+                None => receiver.try_recv().map_err(|_gone| Unavailable::Unknown)?,
             },
         };
-        drop(waiting);
-        shared.counters.waited.record(begun.elapsed());
-        answer(shared, done?)
+
+        drop(guard);
+        shared.counters.waited.record(started.elapsed());
+        build_reply(shared, result?)
     }
 }
 
 /// Returns the error for an expired deadline. `others_done` is true if this node applied other entries in the meantime.
-fn timeout_error(reached: ProposalProgress, others_done: bool) -> Unavailable {
-    match reached {
+fn timeout_error(progress: ProposalProgress, others_done: bool) -> Unavailable {
+    match progress {
         // Other entries were applied, so there is a leader and the queue was simply too long.
         ProposalProgress::Queued if others_done => Unavailable::Busy,
         ProposalProgress::Queued | ProposalProgress::NotProposed => Unavailable::NoLeader,
@@ -140,16 +149,19 @@ fn timeout_error(reached: ProposalProgress, others_done: bool) -> Unavailable {
 
 fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
     let phase = shared.phase.borrow();
-    let ready = phase.serves() || (when == SubmitWhen::CatchingUpOrServing && phase.runs());
-    if ready { Ok(()) } else { Err(Unavailable::NotServing(phase.to_string())) }
+    if phase.serves() || (when == SubmitWhen::CatchingUpOrServing && phase.runs()) {
+        return Ok(());
+    }
+    Err(Unavailable::NotServing(phase.to_string()))
 }
 
-fn answer(shared: &Shared, done: ProposalResult) -> Result<Reply, Unavailable> {
-    let ProposalResult { record, intent, published } = done;
+fn build_reply(shared: &Shared, result: ProposalResult) -> Result<Reply, Unavailable> {
+    let ProposalResult { record, intent, published } = result;
     let view = View::new(&published, std::time::Duration::ZERO);
     let Outcome::Repeated { seq } = record.outcome else {
         return Ok(Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
     };
+
     // The command was already applied, so return the original record.
     let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
     let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());

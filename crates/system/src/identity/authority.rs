@@ -190,8 +190,8 @@ impl ClusterCa {
     ///
     /// # Errors
     /// Fails if the key cannot sign.
-    pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
-        self.issuer.key().sign(statement).map_err(|error| IdentityError::unusable("authority's key", error))
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, IdentityError> {
+        self.issuer.key().sign(message).map_err(|error| IdentityError::unusable("authority's key", error))
     }
 
     /// Returns a certificate for `node`'s connections to its peers, as server and as client. It is not valid for
@@ -245,14 +245,14 @@ impl ClusterCa {
     }
 }
 
-/// Checks that the key of one of the `authorities` (certificates as PEM) signed `statement`.
+/// Checks that the key of one of the `authorities` (certificates as PEM) signed `message`.
 ///
 /// # Errors
 /// Fails if none of them did.
-pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
+pub(super) fn verify_by_authority(authorities: &str, message: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     for authority in certificates(authorities)? {
         let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&authority)?);
-        if key.verify(statement, signature).is_ok() {
+        if key.verify(message, signature).is_ok() {
             return Ok(());
         }
     }

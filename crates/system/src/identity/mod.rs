@@ -9,7 +9,7 @@ mod authority;
 pub(crate) mod certificate;
 mod files;
 mod prepared;
-mod statement;
+mod signature;
 #[cfg(test)]
 mod tests;
 mod ticket;
@@ -26,7 +26,7 @@ pub use certificate::{
 pub use files::NodeIdentity;
 pub use prepared::{Bootstrap, Prepared};
 use serde::{Deserialize, Serialize};
-pub use statement::{CurrentSigner, Signer, verify_signature, verify_statement};
+pub use signature::{CurrentSigner, Signer, verify_by_node, verify_signature};
 pub use ticket::{Ticket, TicketMember};
 pub use tls::{api_client, api_server, peer_client, peer_server};
 

@@ -73,8 +73,7 @@ fn a_new_authority_and_the_old_one_are_trusted_until_that_is_forgotten() {
     };
     let (from_old, from_new) = (signed(&old), signed(&new));
     let now = u64::try_from(crate::identity::wall_clock().timestamp()).expect("after 1970");
-    let trusts =
-        |ca: &str, signed: &(String, Vec<u8>)| verify_statement(ca, &signed.0, b"text", &signed.1, now).is_ok();
+    let trusts = |ca: &str, signed: &(String, Vec<u8>)| verify_by_node(ca, &signed.0, b"text", &signed.1, now).is_ok();
     assert!(trusts(new.certificate(), &from_old) && trusts(new.certificate(), &from_new));
     assert!(!trusts(old.certificate(), &from_new));
 

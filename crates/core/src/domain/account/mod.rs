@@ -2,7 +2,6 @@
 
 mod admin_reset;
 mod administrators;
-pub mod binding;
 pub mod derived;
 pub mod expired;
 pub mod license;
@@ -10,6 +9,7 @@ pub mod locks;
 pub mod oidc;
 pub mod restricted;
 pub mod right;
+pub mod scope;
 pub mod seat_token;
 pub mod state;
 pub mod token_use;
@@ -99,12 +99,13 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
         }
         UserCommand::ChangePassword { name, password } => change_password(state, intent, name, password),
         UserCommand::CreateBoundUser { name, password, roles, slave, source } => {
-            binding::bind(state, create_user(state, intent, name, password, roles, slave.as_ref())?, name, Some(source))
+            let events = create_user(state, intent, name, password, roles, slave.as_ref())?;
+            scope::set_source(state, events, name, Some(source))
         }
         UserCommand::EditBoundUser { name, roles, disabled, slave, source } => {
             check_not_above(state, intent, name, find_user(state, name)?)?;
             let events = edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())?;
-            binding::bind(state, events, name, source.as_ref())
+            scope::set_source(state, events, name, source.as_ref())
         }
         UserCommand::DeleteUser { name } => delete_user(state, name),
         UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
@@ -174,7 +175,7 @@ fn create_user(
     }
     check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     check_roles(state, intent, roles)?;
-    let slave = slave.map(|slave| bound_slave(state, slave)).transpose()?;
+    let slave = slave.map(|slave| slave_scope(state, slave)).transpose()?;
     let user = User {
         password: password.clone(),
         password_version: 1,
@@ -191,8 +192,8 @@ fn check_not_system(name: &Name) -> Result<(), Refusal> {
     if **name == *"system" { Err(Refusal::BadName { what: "user".into(), name: name.clone() }) } else { Ok(()) }
 }
 
-/// Returns the stored form of the slave or pattern that a user is to be bound to.
-fn bound_slave(state: &State, entered: &str) -> Result<SlaveId, Refusal> {
+/// Returns the stored form of the slave or pattern that a user may report for.
+fn slave_scope(state: &State, entered: &str) -> Result<SlaveId, Refusal> {
     let slave = pattern::entered(state, entered)?;
     let is_valid = state.rules.has_slave_patterns() || is_name(&slave);
     if is_valid { Ok(slave) } else { Err(Refusal::BadName { what: "slave".into(), name: slave }) }
@@ -221,7 +222,7 @@ fn edit_user(
     }
     user.disabled = disabled.unwrap_or(before.disabled);
     if let Some(slave) = slave {
-        user.slave = slave.as_ref().map(|slave| bound_slave(state, slave)).transpose()?;
+        user.slave = slave.as_ref().map(|slave| slave_scope(state, slave)).transpose()?;
     }
     if user == *before {
         return Ok(vec![]);

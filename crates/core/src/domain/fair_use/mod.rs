@@ -10,8 +10,8 @@ pub mod reports;
 
 use serde::{Deserialize, Serialize};
 
-use super::account::binding::{is_fleet, own_slave};
 use super::account::right::has_right;
+use super::account::scope::{is_fleet, own_slave};
 use super::account::user::Right;
 use super::command::{Class, CommandKind, Intent};
 use super::event::Event;

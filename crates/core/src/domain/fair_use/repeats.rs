@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::domain::account::binding::is_bound;
+use crate::domain::account::scope::is_scoped;
 use crate::domain::command::{Class, CommandKind};
 use crate::domain::deadline::MAX_DEADLINES_PER_BATCH;
 use crate::domain::event::Event;
@@ -26,9 +26,9 @@ pub const MAX_REPEATS: u32 = 100;
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
 /// Maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
-/// Maximum number of bytes of audit records with descriptions that a bound account adds in a day.
+/// Maximum number of bytes of audit records with descriptions that a scoped account adds in a day.
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
-/// Like [`MAX_DESCRIPTION_BYTES`], for an unbound account. It is several times the size of all descriptions that a
+/// Like [`MAX_DESCRIPTION_BYTES`], for an unscoped account. It is several times the size of all descriptions that a
 /// cluster accepts.
 pub const MAX_FLEET_DESCRIPTION_BYTES: u64 = 16 << 20;
 
@@ -115,7 +115,7 @@ pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
     let alike = counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0);
     let spent = counts.spent(user);
     if matches!(likeness, Likeness::Described(_)) {
-        let most = if is_bound(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
+        let most = if is_scoped(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
         return alike >= MAX_DESCRIPTIONS || spent.description_bytes >= most;
     }
     alike >= MAX_REPEATS || spent.repeat_bytes >= MAX_REPEAT_BYTES

@@ -1,7 +1,7 @@
 //! Per-account limits on usage reports: bytes, report ids and new slaves.
 //!
-//! An account that is bound to a slave is subject to the per-slave limits. It has its own counters, so no other account
-//! can use up its allowance. An account that is unbound, or bound to a pattern, is subject to the same limits for each
+//! An account that is scoped to a slave is subject to the per-slave limits. It has its own counters, so no other
+//! account can use up its allowance. An account with no scope, or with a pattern, has the same limits for each
 //! slave, and to higher limits for all of its slaves combined.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +17,12 @@ use crate::domain::usage::report::{CountedReport, ReportRef};
 /// Maximum number of bytes per slave and day (8 PiB). Clients that parse JSON numbers as doubles get exact values up to
 /// this limit.
 pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
-/// Maximum number of bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. Each day
+/// Maximum number of bytes that an unscoped account reports in a day: 1 TiB for each of a million slaves. Each day
 /// accepts reports for four days, so one account can fill at most a quarter of the day's 64-bit total.
 pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
 /// Maximum number of report ids of one slave in an hour: ten a second.
 pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
-/// Maximum number of report ids of an unbound account in an hour.
+/// Maximum number of report ids of an unscoped account in an hour.
 pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
 /// Maximum number of report ids in the cluster. An id is kept for two hours, so one account holds at most three hours'
 /// worth.
@@ -39,7 +39,7 @@ const HOUR_MS: u64 = 3_600_000;
 pub(in crate::domain) struct Admission<'s, 'a> {
     state: &'s State,
     user: Name,
-    is_bound: bool,
+    is_single_slave: bool,
     /// Number of reports in the intent.
     reports: usize,
     /// The account's remaining allowance before this intent.
@@ -57,18 +57,18 @@ pub(in crate::domain) struct Admission<'s, 'a> {
 
 impl<'s, 'a> Admission<'s, 'a> {
     /// Returns `None` under rules without these limits.
-    pub(in crate::domain) fn new(state: &'s State, user: &Name, is_bound: bool, reports: usize) -> Option<Self> {
+    pub(in crate::domain) fn new(state: &'s State, user: &Name, is_single_slave: bool, reports: usize) -> Option<Self> {
         if !state.rules.has_account_limits() {
             return None;
         }
         let spent = state.fair_use.spent(user);
-        let most = if is_bound { MAX_BYTES_PER_SLAVE } else { MAX_BYTES_PER_ACCOUNT };
+        let most = if is_single_slave { MAX_BYTES_PER_SLAVE } else { MAX_BYTES_PER_ACCOUNT };
         let slaves_left =
             MAX_SLAVES.saturating_sub(state.slaves.len() as u64) + MAX_EXTRA_SLAVES.saturating_sub(spent.extra_slaves);
         Some(Admission {
             state,
             user: user.clone(),
-            is_bound,
+            is_single_slave,
             reports,
             bytes_left: most.saturating_sub(spent.usage_bytes),
             bytes: 0,
@@ -112,7 +112,10 @@ impl<'s, 'a> Admission<'s, 'a> {
     }
 
     fn fits_slave(&mut self, slave: Option<&Slave>, id: &str, bytes: u64) -> bool {
-        let used = slave.filter(|_| !self.is_bound).map_or(0, |slave| slave.used.on(self.state.calendar.today));
+        let used = match slave {
+            Some(slave) if !self.is_single_slave => slave.used.on(self.state.calendar.today),
+            Some(_) | None => 0,
+        };
         let left = MAX_BYTES_PER_SLAVE.saturating_sub(used);
         if self.bytes + bytes <= left {
             return true;

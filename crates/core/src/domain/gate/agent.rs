@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::GateEvent;
 use super::enforcement::GateState;
-use crate::domain::account::binding;
+use crate::domain::account::scope;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text};
 use crate::domain::pool::{PoolUid, Quota};
@@ -195,11 +195,11 @@ pub(super) fn check_in(state: &State, user: &Name, check_in: &CheckIn) -> Result
 
 /// Returns the reported gates that are current, and whose pools have a budget that the user can report against.
 fn enforced(state: &State, user: &str, gates: &[ReportedGate]) -> Vec<(PoolUid, GateState)> {
-    let own = binding::own_slave(state, user);
+    let own = scope::own_slave(state, user);
     let mut pools = BTreeMap::new();
     for gate in gates.iter().filter(|gate| gate.state != GateState::Open && gate.until > state.now) {
         let slave = known_as(state, &gate.slave);
-        if own.as_ref().is_some_and(|own| !binding::allows(state, own, &slave)) {
+        if own.as_ref().is_some_and(|own| !scope::allows(state, own, &slave)) {
             continue;
         }
 
@@ -224,7 +224,7 @@ fn predecessor<'a>(state: &'a State, key: &'a AgentKey, first_seen: Moment) -> O
 
 /// If an account is at its limit, forgets the agent that has been silent for longest.
 fn make_room(state: &State, user: &Name) -> Result<Option<Event>, Refusal> {
-    let is_fleet = binding::is_fleet(binding::own_slave(state, user).as_ref());
+    let is_fleet = scope::is_fleet(scope::own_slave(state, user).as_ref());
     let limit = if is_fleet { MAX_FLEET_AGENTS } else { MAX_BOUND_AGENTS };
     let agents = || state.gates.agents.of_user(user, Name::default());
     if agents().count() < limit {

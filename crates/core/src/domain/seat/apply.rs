@@ -14,18 +14,45 @@ use crate::domain::time::{Day, Moment};
 use crate::domain::{account, accounting, job};
 
 /// Roughly how many ended sessions the average of `pace_ms` covers.
-const PACE: u64 = 8;
+const PACE_WINDOW: u64 = 8;
 
 /// Applies an event to the seats, and to the tokens that belong to them.
 pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
+    // The order matters: these updates read sessions that the event is about to remove.
     if let SeatEvent::Ended { ids, .. } = event {
         job::sessions_gone(state, ids);
         cover::sessions_ending(state, ids);
         accounting::demand::sessions_ending(state, ids);
-        ids.iter().for_each(|id| state.accounts.derived.seat_ended(*id));
+        for id in ids {
+            state.accounts.derived.seat_ended(*id);
+        }
     }
     proofs::remember(state, event);
     accounting::seats::measure(state, event);
+
+    prepare(state, event);
+
+    let now = state.now;
+    let today = state.calendar.today;
+    let seats = Arc::make_mut(&mut state.seats);
+    if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
+        && state.rules.has_exact_seat_history()
+    {
+        // After an outage, leases may have ended long before their end is recorded.
+        for id in ids {
+            let at = seats.sessions.get(id).map_or(now, |session| session.ends);
+            ended(seats, *id, *cause, at, today);
+        }
+    } else {
+        fold(seats, event, now, today);
+    }
+
+    cover::session_changed(state, event);
+    accounting::demand::seats_changed(state, event);
+}
+
+/// Applies the parts of an event that need more of the state than [`fold`] has, such as the session's token.
+fn prepare(state: &mut State, event: &SeatEvent) {
     match event {
         SeatEvent::Taken { session, hash } => {
             put_token(state, session, 1, *hash);
@@ -71,26 +98,12 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         | SeatEvent::CountExpired { .. }
         | SeatEvent::OutageEnded { .. } => {}
     }
-    let now = state.now;
-    let today = state.calendar.today;
-    let seats = Arc::make_mut(&mut state.seats);
-    if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
-        && state.rules.has_exact_seat_history()
-    {
-        // After an outage, leases may have ended long before their end is recorded.
-        for id in ids {
-            let at = seats.sessions.get(id).map_or(now, |session| session.ends);
-            ended(seats, *id, *cause, at, today);
-        }
-    } else {
-        fold(seats, event, now, today);
-    }
-    cover::session_changed(state, event);
-    accounting::demand::seats_changed(state, event);
 }
 
 fn put_token(state: &mut State, session: &Session, version: u32, hash: Option<Hash>) {
-    let (Some(id), Some(hash)) = (session.token, hash) else { return };
+    let Some(id) = session.token else { return };
+    let Some(hash) = hash else { return };
+
     let token = Token {
         id,
         version,
@@ -127,6 +140,7 @@ pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     if state.rules.has_exact_seat_history() && today > closed {
         history::carry_over(state);
     }
+
     proofs::forget_ended(state);
     binding::forget_former(state);
     evidence::forget_old_places(state);
@@ -140,9 +154,9 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
     match event {
         SeatEvent::Taken { session, .. } => taken(seats, session, today),
         SeatEvent::Queued { entry } => queued(seats, entry, today),
-        SeatEvent::Kept { id, until } => kept(seats, *id, *until, now, today),
+        SeatEvent::Kept { id, until } => renewed(seats, *id, *until, now, today),
         SeatEvent::Claimed { id, token, until, .. } => {
-            kept(seats, *id, *until, now, today);
+            renewed(seats, *id, *until, now, today);
             if let Some(session) = seats.sessions.get_mut(id) {
                 Arc::make_mut(session).token = Some(*token);
                 seats.tokens.insert(*token, *id);
@@ -154,7 +168,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
             }
         }
         SeatEvent::Borrowed { id, until } => borrowed(seats, *id, *until, now, today),
-        SeatEvent::Reserved { seat_type, principal, seats: kept } => reserved(seats, seat_type, principal, *kept),
+        SeatEvent::Reserved { seat_type, principal, seats: count } => reserved(seats, seat_type, principal, *count),
         SeatEvent::RulesSet { seat_type, rules } => {
             seats.rules.insert(seat_type.clone(), Arc::new((**rules).clone()));
         }
@@ -188,6 +202,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     let queue_entry = seats.queue_entries.get(&session.id).cloned();
     match &queue_entry {
         Some(entry) => {
+            // The entry already counts against the limits of its user and address.
             leave_queue(seats, entry);
             evidence::session_starting(seats, session, &entry.principals);
         }
@@ -215,6 +230,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     seats.deadlines.insert((session.ends, session.id));
     seats.sessions.insert(session.id, Arc::new(session.clone()));
     seats.bindings.session_started(session);
+
     let day = history::day_entry(seats, today, seat_type);
     if queue_entry.is_some() {
         day.served += 1;
@@ -250,7 +266,7 @@ fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
     seats.tallies.entry(seat_type.clone()).or_default().waiting -= 1;
 }
 
-fn kept(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
+fn renewed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
     if let Some(session) = seats.sessions.get_mut(&id) {
         seats.deadlines.remove(&(session.ends, id));
         let session = Arc::make_mut(session);
@@ -264,17 +280,19 @@ fn kept(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
     } else {
         return;
     }
+
     seats.deadlines.insert((until, id));
     seats.outages.silent.remove(&id);
 }
 
 fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
-    kept(seats, id, until, now, today);
+    renewed(seats, id, until, now, today);
+
     let Some(session) = seats.sessions.get_mut(&id) else { return };
-    let first = !session.borrowed;
+    let is_first_borrow = !session.borrowed;
     Arc::make_mut(session).borrowed = true;
     let seat_type = session.seat_type.clone();
-    if first {
+    if is_first_borrow {
         seats.tallies.entry(seat_type.clone()).or_default().borrowed += 1;
     }
     history::day_entry(seats, today, &seat_type).borrowed += 1;
@@ -289,6 +307,7 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
         update_ready(seats, &entry.seat_type);
         return;
     }
+
     let Some(session) = seats.sessions.remove(&id) else { return };
     let seat_type = &session.seat_type;
     seats.deadlines.remove(&(session.ends, id));
@@ -298,20 +317,27 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
         seats.tokens.remove(&token);
     }
     count_out(seats, &session.user, seat_type, &session.address, id);
+
+    // Update the history first, so that the day's peak still includes this session.
     let day = history::day_of_end(seats, today, seat_type, cause, Some(session.workers));
     history::count_end(day, cause, now.0.saturating_sub(session.since.0));
+
     let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held -= 1;
     tally.workers -= session.workers;
     tally.borrowed -= u64::from(session.borrowed);
-    let gap = now.0.saturating_sub(tally.last_freed.0);
-    let known = tally.last_freed != Moment(0);
-    tally.pace_ms = match (known, tally.pace_ms) {
-        (false, _) => 0,
-        (true, 0) => gap.max(1),
-        (true, pace) => (pace.saturating_mul(PACE - 1).saturating_add(gap) / PACE).max(1),
+
+    // The moving average of the time between freed seats is the basis of the queue's estimated waits.
+    let gap_ms = now.0.saturating_sub(tally.last_freed.0);
+    tally.pace_ms = if tally.last_freed == Moment(0) {
+        0
+    } else if tally.pace_ms == 0 {
+        gap_ms.max(1)
+    } else {
+        (tally.pace_ms.saturating_mul(PACE_WINDOW - 1).saturating_add(gap_ms) / PACE_WINDOW).max(1)
     };
     tally.last_freed = now;
+
     if let Some(principal) = &session.reservation {
         give_up_reservation(seats, seat_type, principal, 1);
     }
@@ -323,24 +349,26 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
 pub(super) fn give_up_reservation(seats: &mut Seats, seat_type: &Name, principal: &Principal, count: u64) {
     let key = (seat_type.clone(), principal.clone());
     let Some(reservation) = seats.reservations.get_mut(&key) else { return };
+
     let before = reservation.left();
     reservation.used -= count;
     seats.tallies.entry(seat_type.clone()).or_default().held_back += reservation.left() - before;
+
     if reservation.seats == 0 && reservation.used == 0 {
         seats.reservations.remove(&key);
     }
 }
 
-pub(super) fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u64) {
+pub(super) fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, count: u64) {
     let key = (seat_type.clone(), principal.clone());
     let reservation = seats.reservations.entry(key.clone()).or_default();
     let before = reservation.left();
-    reservation.seats = kept;
+    reservation.seats = count;
     let after = reservation.left();
-    let gone = kept == 0 && reservation.used == 0;
-    if gone {
+    if count == 0 && reservation.used == 0 {
         seats.reservations.remove(&key);
     }
+
     let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held_back = tally.held_back + after - before;
     update_ready(seats, seat_type);
@@ -357,8 +385,8 @@ pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
 
 /// Updates whether a type's queue can advance.
 pub(super) fn update_ready(seats: &mut Seats, seat_type: &Name) {
-    let can = seats.tally(seat_type).waiting > 0 && queue::next(seats, seat_type, Moment(0)).is_some();
-    if can {
+    let can_advance = seats.tally(seat_type).waiting > 0 && queue::next(seats, seat_type, Moment(0)).is_some();
+    if can_advance {
         seats.ready.insert(seat_type.clone());
     } else {
         seats.ready.remove(seat_type);
@@ -367,9 +395,9 @@ pub(super) fn update_ready(seats: &mut Seats, seat_type: &Name) {
 
 pub(super) fn count_in(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, id: u64) {
     seats.by_user.insert((user.clone(), id));
-    let mine = seats.per_user.entry((user.clone(), seat_type.clone())).or_default();
-    *mine += 1;
-    if *mine == 1 {
+    let of_user = seats.per_user.entry((user.clone(), seat_type.clone())).or_default();
+    *of_user += 1;
+    if *of_user == 1 {
         *seats.user_counts.entry(seat_type.clone()).or_default() += 1;
     }
     *seats.per_address.entry((seat_type.clone(), address.clone())).or_default() += 1;
@@ -410,7 +438,7 @@ impl Seats {
         self.sessions.insert(session.id, session);
     }
 
-    /// Computes the tokens by host and which queues can advance, once all chunks of a checkpoint are loaded.
+    /// Computes the sessions by host and which queues can advance, once all chunks of a checkpoint are loaded.
     pub(in crate::domain) fn finish_loading(&mut self) {
         binding::index_sessions(self);
         let waited_for: Vec<Name> =

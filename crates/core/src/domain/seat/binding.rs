@@ -1,10 +1,10 @@
 //! Seat types that are bound to a feature of another license server. Only since rules version 8.
 //!
 //! The other server still grants the seats; the queue only decides when a job starts. A session's workers are the
-//! number of that server's seats that it needs, here called tokens. A checkout is granted if
+//! number of that server's seats that it needs. A checkout is granted if
 //!
 //! ```text
-//! tokens held + tokens requested + outside + spare + withheld <= issued
+//! workers held + workers requested + outside + spare + withheld <= issued
 //! ```
 //!
 //! `outside` is the part of the server's usage that no session explains. It is computed per host at each reading,
@@ -69,7 +69,7 @@ pub struct Count {
     pub issued: u64,
     /// Seats in use that no session explains.
     pub outside: u64,
-    /// Tokens of sessions that the server did not list on their hosts.
+    /// Workers of sessions that the server did not list on their hosts.
     pub unmatched: u64,
     /// The time of the reading.
     pub at: Moment,
@@ -94,9 +94,9 @@ impl BoundType {
         self.count.filter(|count| self.is_current && now < count.until)
     }
 
-    /// Returns the largest number of tokens that one session can get. There is no maximum while the type has no seats
+    /// Returns the largest number of workers that one session can get. There is no maximum while the type has no seats
     /// at all, so that clients can wait for a first reading or a renewal.
-    pub(super) fn max_tokens(&self, recently_issued: u64) -> u64 {
+    pub(super) fn max_workers(&self, recently_issued: u64) -> u64 {
         let usable = self.count.map_or(0, |count| count.issued.max(recently_issued).saturating_sub(self.binding.spare));
         if usable == 0 { u64::MAX } else { usable }
     }
@@ -116,7 +116,7 @@ pub struct Bindings {
     pub former: Set<Name>,
     /// The times at which current readings become stale. This field and the next are derived.
     deadlines: Set<(Moment, Name)>,
-    /// The sessions that have tokens, by bound type and host.
+    /// The sessions that have workers, by bound type and host.
     by_host: Set<(Name, Name, u64)>,
 }
 
@@ -138,7 +138,11 @@ impl Bindings {
 
     pub(in crate::domain) fn insert(&mut self, seat_type: &Name, bound: BoundType) {
         self.remove(seat_type);
-        self.deadlines.extend(bound.count.filter(|_| bound.is_current).map(|count| (count.until, seat_type.clone())));
+        if bound.is_current
+            && let Some(count) = bound.count
+        {
+            self.deadlines.insert((count.until, seat_type.clone()));
+        }
         self.types.insert(seat_type.clone(), bound);
     }
 
@@ -149,7 +153,9 @@ impl Bindings {
     }
 
     pub(super) fn session_started(&mut self, session: &Session) {
-        self.by_host.extend(self.key_of(session));
+        if let Some(key) = self.key_of(session) {
+            self.by_host.insert(key);
+        }
     }
 
     pub(super) fn session_ended(&mut self, session: &Session) {
@@ -159,15 +165,17 @@ impl Bindings {
     }
 
     fn key_of(&self, session: &Session) -> Option<(Name, Name, u64)> {
-        let is_counted = self.types.contains_key(&session.seat_type) && session.workers > 0;
-        is_counted.then(|| (session.seat_type.clone(), host_key(&session.client), session.id))
+        if !self.types.contains_key(&session.seat_type) || session.workers == 0 {
+            return None;
+        }
+        Some((session.seat_type.clone(), host_key(&session.client), session.id))
     }
 }
 
 impl Seats {
-    /// Returns the number of tokens of a bound type that can be granted, ignoring this cluster's reservations.
+    /// Returns the number of workers of a bound type that can be granted, ignoring this cluster's reservations.
     #[must_use]
-    pub fn free_tokens(&self, seat_type: &Name, now: Moment) -> u64 {
+    pub fn free_bound_workers(&self, seat_type: &Name, now: Moment) -> u64 {
         let Some(bound) = self.bindings.types.get(seat_type) else { return 0 };
         let Some(count) = bound.current(now) else { return 0 };
         let withheld = self.evidence.types.get(seat_type).map_or(0, |evidence| evidence.withheld);
@@ -199,6 +207,7 @@ pub(super) fn host_key(text: &str) -> Name {
 pub fn check(rules: u32, seat_type: &str, binding: &Binding) -> Result<(), Refusal> {
     check_new_name(rules, "seat type", seat_type)?;
     check_new_name(rules, "source", &binding.source)?;
+
     let feature = &binding.feature;
     if feature.is_empty() || feature.trim() != feature || feature.chars().any(char::is_control) {
         return Err(Refusal::BadName { what: "feature".into(), name: shortened(feature) });
@@ -223,12 +232,14 @@ pub fn check_not_bound(state: &State, seat_type: &Name) -> Result<(), Refusal> {
 /// Binds a type. The source need not exist yet, because it only appears with its agent's first reading.
 pub(super) fn bind(state: &State, seat_type: &Name, binding: &Binding) -> Result<Vec<Event>, Refusal> {
     check(state.rules, seat_type, binding)?;
+
     let seats = &*state.seats;
     match seats.types.get(seat_type) {
         Some(known) if known.licensed => return Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
         Some(_) => {}
         None => check_count("seat types", seats.types.len() + 1, MAX_SEAT_TYPES)?,
     }
+
     let mut events = vec![Event::Seat(SeatEvent::Bound { seat_type: seat_type.clone(), binding: binding.clone() })];
     match seats.bindings.of_source(&binding.source).find(|(_, bound)| bound.binding.feature == binding.feature) {
         // Two queues for one feature would both grant its last seat.
@@ -265,7 +276,11 @@ pub(super) fn bind_reserved(
 fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Event> {
     let source = state.sources.get(&binding.source)?;
     let issued = issued(meter_of(&source.description, &binding.feature)?);
-    let series = source.series.get(&binding.feature).filter(|series| Some(series.at) == source.read)?;
+    let series = source.series.get(&binding.feature)?;
+    if Some(series.at) != source.read {
+        return None;
+    }
+
     let until = series.at.plus_ms(VALID_INTERVALS * DEFAULT_INTERVAL_MS);
     let unmatched = state.seats.tally(seat_type).workers;
     let idle = holders_of(&source.survey.holders, &binding.feature)
@@ -314,16 +329,23 @@ pub(in crate::domain) fn counts(
     reading: &Reading,
     holders: &Holders,
 ) -> Vec<Event> {
-    let bindings = &state.seats.bindings;
+    // A failed reading must not renew a count, or the count would never become stale.
+    if !reading.problem.is_empty() {
+        return Vec::new();
+    }
+
     let count = |(seat_type, bound): (&Name, &BoundType)| {
         let feature = &bound.binding.feature;
         let issued = issued(meter_of(description, feature)?);
         let (_, used) = reading.values.iter().find(|(name, _)| name == feature)?;
+
         let mut by_host: BTreeMap<Name, u64> = BTreeMap::new();
         for (host, seats) in holders.hosts.iter().filter(|(name, _)| name == feature).flat_map(|(_, hosts)| hosts) {
             let sum = by_host.entry(host_key(host)).or_default();
             *sum = sum.saturating_add(*seats);
         }
+
+        // Sessions only explain seats on their own host, and no more of them than they have workers.
         let ours = |host: Name| state.seats.sessions_on(seat_type, &host).map(|session| session.workers).sum::<u64>();
         let matched: u64 = by_host.into_iter().map(|(host, seats)| seats.min(ours(host))).sum();
         let count = Count {
@@ -335,7 +357,7 @@ pub(in crate::domain) fn counts(
         };
         Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
     };
-    bindings.of_source(source).filter(|_| reading.problem.is_empty()).filter_map(count).collect()
+    state.seats.bindings.of_source(source).filter_map(count).collect()
 }
 
 /// Returns an event for each reading that has become stale.
@@ -345,21 +367,32 @@ pub(in crate::domain) fn due(state: &State, at: Moment) -> Vec<Event> {
 }
 
 pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
-    let before = seats.bindings.types.get(seat_type).cloned();
+    let before = seats.bindings.types.get(seat_type);
     let is_new = before.is_none();
-    let same = before.filter(|old| old.binding.source == binding.source && old.binding.feature == binding.feature);
-    if same.is_none() {
+
+    // The last reading only remains valid if it is about the same feature.
+    let mut bound = BoundType { binding: binding.clone(), count: None, is_current: false };
+    if let Some(old) = before
+        && old.binding.source == binding.source
+        && old.binding.feature == binding.feature
+    {
+        bound.count = old.count;
+        bound.is_current = old.is_current;
+    } else {
         seats.evidence.reset(seat_type);
     }
-    let (count, is_current) = same.map_or((None, false), |old| (old.count, old.is_current));
     seats.bindings.former.remove(seat_type);
+
     // The rules of a type outlast it. Nobody can see them then, so a new type must not inherit them.
     if !seats.types.contains_key(seat_type) {
         seats.rules.remove(seat_type);
-        let reserved: Vec<Principal> = seats.reservations_of(seat_type).map(|(whom, _)| whom.clone()).collect();
-        reserved.iter().for_each(|whom| apply::reserved(seats, seat_type, whom, 0));
+        let reserved: Vec<Principal> = seats.reservations_of(seat_type).map(|(owner, _)| owner.clone()).collect();
+        for owner in &reserved {
+            apply::reserved(seats, seat_type, owner, 0);
+        }
     }
-    store(seats, seat_type, BoundType { binding: binding.clone(), count, is_current });
+
+    store(seats, seat_type, bound);
     // Sessions can outlast an earlier binding or license.
     if is_new && seats.tally(seat_type).held > 0 {
         index_sessions(seats);
@@ -373,8 +406,10 @@ pub(super) fn unbound(seats: &mut Seats, seat_type: &Name) {
     if seats.tally(seat_type).held > 0 {
         index_sessions(seats);
     }
+
     if let Some(definition) = seats.types.get_mut(seat_type) {
-        (definition.count, definition.workers) = (0, 0);
+        definition.count = 0;
+        definition.workers = 0;
     }
     apply::forget_unlicensed(seats, seat_type);
     apply::update_ready(seats, seat_type);
@@ -405,6 +440,7 @@ fn store(seats: &mut Seats, seat_type: &Name, bound: BoundType) {
         expires: NEVER,
         licensed: false,
     };
+
     seats.types.insert(seat_type.clone(), definition);
     seats.bindings.insert(seat_type, bound);
     apply::update_ready(seats, seat_type);
@@ -414,7 +450,9 @@ fn store(seats: &mut Seats, seat_type: &Name, bound: BoundType) {
 pub(super) fn index_sessions(seats: &mut Seats) {
     seats.bindings.by_host.clear();
     if !seats.bindings.types.is_empty() {
-        seats.sessions.values().for_each(|session| seats.bindings.session_started(session));
+        for session in seats.sessions.values() {
+            seats.bindings.session_started(session);
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) fn reserved_for(seats: &Seats, seat_type: &Name, who: &[Principal]) -
     reservations(seats, seat_type, who).map(|reservation| reservation.left()).sum()
 }
 
-/// Returns a function for the number of tokens that some principals could get on an idle server.
+/// Returns a function for the number of workers that some principals could get on an idle server.
 pub fn capacity<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Fn(&[Principal]) -> u64 + Copy {
     let bound = seats.bindings.types.get(seat_type);
     let issued = bound.and_then(|bound| bound.count).map_or(0, |count| count.issued);
@@ -82,8 +82,8 @@ pub(super) fn candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
 }
 
 /// Returns the best rank among the waiting requests that need the seats which a new one would take.
-pub(super) fn rank_ahead(seats: &Seats, seat_type: &Name, who: &[Principal], tokens: u64) -> Option<u8> {
-    if tokens > reserved_for(seats, seat_type, who) {
+pub(super) fn rank_ahead(seats: &Seats, seat_type: &Name, who: &[Principal], workers: u64) -> Option<u8> {
+    if workers > reserved_for(seats, seat_type, who) {
         return head(seats, seat_type).map(|entry| entry.rank);
     }
 

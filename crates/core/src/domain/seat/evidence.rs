@@ -132,7 +132,7 @@ impl Evidence {
 
     /// Returns the weight that a new session gets. It keeps that weight, even if its type is unbound.
     pub(in crate::domain) fn weight_of_new(&self, session: &Session) -> Weight {
-        if self.types.contains_key(&session.seat_type) { Weight::of_tokens(session.workers) } else { Weight::ONE }
+        if self.types.contains_key(&session.seat_type) { Weight::of_workers(session.workers) } else { Weight::ONE }
     }
 
     #[must_use]
@@ -265,7 +265,7 @@ pub(super) fn session_ended(seats: &mut Seats, session: &Session, now: Moment) {
     }
 
     // The count matters even if it is stale, because a slow reading that began before now may still renew it.
-    let free = seats.free_tokens(&session.seat_type, Moment(0));
+    let free = seats.free_bound_workers(&session.seat_type, Moment(0));
     if let Some(evidence) = seats.evidence.types.get_mut(&session.seat_type) {
         evidence.withheld += free;
         evidence.doubted = evidence.doubted.max(now);

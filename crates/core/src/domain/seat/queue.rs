@@ -20,6 +20,8 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     if state.seats.ready.is_empty() {
         return Vec::new();
     }
+
+    // Each grant depends on the previous one, but deciding must not change the state, so apply them to a copy.
     let mut draft = (*state.seats).clone();
     let mut events = Vec::new();
     while events.len() < budget {
@@ -33,39 +35,50 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
 
 /// Returns the next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
-    let definition = seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0)?;
+    let definition = seats.types.get(seat_type)?;
+    if definition.count == 0 {
+        return None;
+    }
+
     // A reading may be wrong, so it never ends an entry.
     let can_be_passed = seats.evidence.types.contains_key(seat_type);
     let ids = if can_be_passed { bound_queue::candidates(seats, seat_type) } else { candidates(seats, seat_type) };
-    let candidate = ids.into_iter().find_map(|id| {
-        let entry = seats.queue_entries.get(&id)?;
-        let hopeless = !can_be_passed && entry.need.least > checkout::max_workers(seats, definition);
-        let allocation = checkout::allocate(seats, definition, &entry.principals, entry.need, now).ok();
-        (hopeless || allocation.is_some()).then_some((entry, allocation))
-    });
-    let (entry, allocation) = candidate?;
-    let Some(allocation) = allocation else {
-        return Some(SeatEvent::Ended { ids: vec![entry.id], cause: EndCause::Hopeless });
-    };
-    Some(SeatEvent::Taken { session: Box::new(granted(seats, entry, allocation, now)), hash: None })
+
+    for id in ids {
+        let Some(entry) = seats.queue_entries.get(&id) else { continue };
+        if let Ok(allocation) = checkout::allocate(seats, definition, &entry.principals, entry.need, now) {
+            return Some(SeatEvent::Taken { session: Box::new(granted(seats, entry, allocation, now)), hash: None });
+        }
+        if !can_be_passed && entry.need.least > checkout::max_workers(seats, definition) {
+            return Some(SeatEvent::Ended { ids: vec![entry.id], cause: EndCause::Hopeless });
+        }
+    }
+    None
 }
 
 /// Returns the first entry of the whole queue, and the first one for each reservation with seats left.
 fn candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
-    let mut first =
-        seats.queue.get_next(&(seat_type.clone(), 0, 0)).filter(|(name, ..)| name == seat_type).map(|(.., id)| *id);
-    let tally = seats.tally(seat_type);
-    let kept = || {
-        let with_some = seats.reservations_of(seat_type).filter(|(_, reservation)| reservation.left() > 0);
-        with_some.filter_map(|(principal, _)| first_of(seats, seat_type, principal)).collect::<Vec<u64>>()
+    let mut ids = match seats.queue.get_next(&(seat_type.clone(), 0, 0)) {
+        Some((name, _, id)) if name == seat_type => vec![*id],
+        Some(_) | None => return Vec::new(),
     };
-    let kept = if tally.held_back > 0 && first.is_some() { kept() } else { Vec::new() };
-    first.take().into_iter().chain(kept).collect()
+
+    // A client with a reserved seat does not have to wait behind clients that cannot use that seat.
+    if seats.tally(seat_type).held_back > 0 {
+        for (principal, reservation) in seats.reservations_of(seat_type) {
+            if reservation.left() > 0
+                && let Some(id) = first_of(seats, seat_type, principal)
+            {
+                ids.push(id);
+            }
+        }
+    }
+    ids
 }
 
 fn first_of(seats: &Seats, seat_type: &Name, principal: &Principal) -> Option<u64> {
-    let first = seats.reservation_queues.get_next(&(seat_type.clone(), principal.clone(), 0, 0))?;
-    (first.0 == *seat_type && first.1 == *principal).then_some(first.3)
+    let (name, owner, _, id) = seats.reservation_queues.get_next(&(seat_type.clone(), principal.clone(), 0, 0))?;
+    if name == seat_type && owner == principal { Some(*id) } else { None }
 }
 
 /// Returns the session that a queue entry becomes. Its client has as long to claim it as it had to renew its queue
@@ -96,6 +109,7 @@ pub(super) fn block_of(entry: &QueueEntry) -> (Name, u8, u64) {
 /// Returns an entry's one-based position in its queue.
 #[must_use]
 pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
+    // Every response to a waiting client has its position, so add up whole blocks instead of walking the queue.
     let block = block_of(entry);
     let earlier_blocks = seats.queue_blocks.range((entry.seat_type.clone(), 0, 0)..block.clone());
     let in_earlier_blocks: u64 = earlier_blocks.map(|(_, count)| u64::from(*count)).sum();
@@ -108,5 +122,8 @@ pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
 #[must_use]
 pub fn estimate_ms(seats: &Seats, seat_type: &str, position: u64) -> Option<u64> {
     let pace = seats.tally(seat_type).pace_ms;
-    (pace > 0).then(|| pace.saturating_mul(position))
+    if pace == 0 {
+        return None;
+    }
+    Some(pace.saturating_mul(position))
 }

@@ -3,15 +3,15 @@
 use serde::{Deserialize, Serialize};
 
 /// The number of seats that a session counts as in reservations, peaks and statements. For a bound type, this is its
-/// number of tokens. Any other session counts as one seat, however many workers it has.
+/// number of workers. Any other session counts as one seat, however many workers it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Weight(u64);
 
 impl Weight {
     pub const ONE: Weight = Weight(1);
 
-    pub(super) fn of_tokens(tokens: u64) -> Weight {
-        Weight(tokens.max(1))
+    pub(super) fn of_workers(workers: u64) -> Weight {
+        Weight(workers.max(1))
     }
 
     #[must_use]

@@ -33,7 +33,9 @@ struct SlaveChange {
 /// Applies counted reports to the state.
 pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedReport<'_>]) {
     let mut usage = PoolUsage::default();
-    reports.iter().for_each(|counted| apply_report(state, counted, &mut usage));
+    for counted in reports {
+        apply_report(state, counted, &mut usage);
+    }
     usage.flush(state);
 }
 
@@ -41,28 +43,31 @@ pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedRepo
 /// slaves.
 fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &mut PoolUsage<'a>) {
     let report = &counted.report;
-    let (day, open) = match counted.status {
+    let (day, is_today) = match counted.status {
         ReportStatus::Accepted => (state.calendar.today, true),
         ReportStatus::Late(day) => (day, false),
         ReportStatus::Duplicate => return touch(state, counted),
         ReportStatus::Refused(_) => return,
     };
+
     let now = state.now;
     if report.sequence.is_none() {
         remember_id(state, report);
     }
+
     let change = if let Some(slave) = state.slaves.reporter_mut(counted) {
         let slave = Arc::make_mut(slave);
         let change = SlaveChange { placement: Some(slave.placement), ..SlaveChange::default() };
-        slave.add_report(counted, (now, day, open), change)
+        slave.add_report(counted, now, day, is_today, change)
     } else {
         let id = SlaveId::from(report.slave);
         let mut slave = Slave::new(&id, now);
         let change = SlaveChange { changed_pool: true, ..SlaveChange::default() };
-        let change = slave.add_report(counted, (now, day, open), change);
+        let change = slave.add_report(counted, now, day, is_today, change);
         state.slaves.add(id, Arc::new(slave));
         change
     };
+
     if change.is_first_today && state.rules.labels_slaves_by_host() {
         label_by_host(state, report);
     }
@@ -70,7 +75,12 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         state.usage.slaves_with_gauges.insert(report.slave.into());
     }
     update_pool(state, report.slave, counted.pool, day, &change);
-    if open { usage.add(state, counted) } else { late::count(state, day, counted.pool, &counted.stack, counted.bytes) }
+
+    if is_today {
+        usage.add(state, counted);
+    } else {
+        late::count(state, day, counted.pool, &counted.stack, counted.bytes);
+    }
 }
 
 impl Slave {
@@ -98,11 +108,13 @@ impl Slave {
         self.epochs.last().is_some_and(|latest| latest.is(epoch))
     }
 
-    /// Adds a counted report to the slave. `open` is true if `day` is the current day.
+    /// Adds a counted report to the slave.
     fn add_report(
         &mut self,
         counted: &CountedReport<'_>,
-        (now, day, open): (Moment, Day, bool),
+        now: Moment,
+        day: Day,
+        is_today: bool,
         mut change: SlaveChange,
     ) -> SlaveChange {
         let ReportRef { sequence, epoch, pool: requested, levels, .. } = &counted.report;
@@ -114,10 +126,12 @@ impl Slave {
             let level = |(name, value): &(CodedText<'_>, u64)| Level { name: name.text().into(), value: *value };
             self.levels = levels.iter().map(level).collect();
         }
-        if open {
+        if is_today {
             self.add_usage(counted, day, &mut change);
         }
-        if open || change.placement.is_none() {
+
+        // A late report describes an earlier day, so it only sets the current pool of a new slave.
+        if is_today || change.placement.is_none() {
             change.changed_pool |= self.pool != counted.pool;
             self.pool = counted.pool;
             // Most slaves do not request a pool. Skip the comparison in that case, because comparing empty strings is
@@ -136,11 +150,13 @@ impl Slave {
             let before = std::mem::take(&mut self.by_pool);
             change.left_pools = before.into_iter().map(|(pool, _)| pool).filter(|pool| *pool != counted.pool).collect();
         }
+
         change.is_first_today = self.used.on(today) == 0;
         self.used.add(today, counted.bytes);
         if counted.disallowed > 0 {
             self.disallowed.add(today, counted.disallowed);
         }
+
         if let Some((_, bytes)) = self.by_pool.iter_mut().find(|(pool, _)| *pool == counted.pool) {
             *bytes += counted.bytes;
         } else {
@@ -155,11 +171,13 @@ impl Slave {
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
     // Skip reports with enough rows to be squashed. Their hosts may be missing now but present when the record is
     // replayed, and both cases must give the same result.
-    let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
-    let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
+    if report.rows.len() > state.settings.squash_threshold as usize {
         return;
-    };
-    if report.rows.iter().all(|row| row.host.text() == host)
+    }
+
+    let Some(host) = report.rows.first().map(|row| row.host.text()) else { return };
+    if is_name(host)
+        && report.rows.iter().all(|row| row.host.text() == host)
         && let Some(slave) = state.slaves.get_mut(report.slave)
         && slave.label == slave.id
         && is_uuid(&slave.id)
@@ -179,11 +197,13 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
     if !change.changed_pool {
         return;
     }
+
     if pool.is_none() {
         state.placements.orphans.insert(slave.into());
     } else {
         state.placements.orphans.remove(slave);
     }
+
     let number = state.placements.histories.continue_with(change.placement, day, pool);
     if let Some(slave) = state.slaves.get_mut(slave)
         && (slave.placement != number || change.placement.is_none())

@@ -46,7 +46,10 @@ pub(super) fn pool_on(state: &State, uid: PoolUid, day: Day) -> Option<&PoolHist
         || state.pools.names.contains_key(&uid)
         || state.usage.late_quotas.get(&day).is_some_and(|quotas| quotas.pools.contains_key(&uid))
         || state.usage.days.get(&day).is_some_and(|totals| totals.pools.contains_key(&uid));
-    state.pools.histories.get(&uid).filter(|_| takes_reports)
+    if !takes_reports {
+        return None;
+    }
+    state.pools.histories.get(&uid)
 }
 
 /// Counts a late report on its closed day, which may cause a warning for that day.

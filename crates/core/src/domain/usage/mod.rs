@@ -27,7 +27,7 @@ use report::{CountedReport, ReportRef, RowRefs};
 use sequence::{SequenceStatus, Surplus};
 use shape::{check_shape, disallowed, shorten, sum};
 
-use super::account::binding;
+use super::account::scope;
 use super::account::user::Actor;
 use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
@@ -59,7 +59,7 @@ struct BatchCounter<'s, 'a> {
     admission: Option<Admission<'s, 'a>>,
     pending: PendingCounts<'a>,
     /// True if the intent has several reports. A single report needs no tracking.
-    many: bool,
+    has_several_reports: bool,
     ids: BTreeSet<u64>,
     /// Total bytes by day. The list stays short, because only reports for recent days are accepted.
     bytes: Vec<(Day, u64)>,
@@ -87,7 +87,9 @@ impl<'a> CountingPool<'a> {
 
 /// Removes the host and source from reports that have more distinct rows than the threshold. This is idempotent.
 pub fn squash(reports: &mut [CountedReport<'_>], threshold: u32) {
-    reports.iter_mut().for_each(|counted| shape::squash(&mut counted.report.rows, threshold));
+    for counted in reports {
+        shape::squash(&mut counted.report.rows, threshold);
+    }
 }
 
 /// Counts reports in order. An invalid report never causes the others to be refused.
@@ -99,8 +101,10 @@ pub(super) fn count_reports<'a>(
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
     }
+
     let mut counted = reports.reports();
     let closed = count_all(state, actor, &mut counted);
+
     // A slave that was not found may exist under another spelling of its GUID. This is rare, so check for it
     // afterwards and count the batch again if necessary.
     if let Some(reports) = respelled(state, reports, &counted) {
@@ -108,6 +112,7 @@ pub(super) fn count_reports<'a>(
         let closed = count_all(state, actor, &mut counted);
         return Ok(events(&counted, closed).into());
     }
+
     // In the common case there are no other events, so the record can keep the compact batch encoding.
     if closed.is_empty() && !reports.is_empty() {
         return Ok(Decided { outcome: Outcome::Counted(CountedBatch::new(reports, &counted)), reports: counted });
@@ -121,7 +126,9 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
     let mut events = Vec::with_capacity(counted.len());
     for (number, report) in counted.iter().enumerate() {
         events.push(Event::ReportCounted(report.into()));
-        events.extend(std::iter::from_fn(|| closed.next_if(|(after, _)| *after == number)).map(|(_, event)| event));
+        while let Some((_, event)) = closed.next_if(|(after, _)| *after == number) {
+            events.push(event);
+        }
     }
     events
 }
@@ -129,23 +136,26 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
 /// Sets the result of each report in place. If a slave now has too many sequence gaps or epochs, returns the events
 /// that close the excess ones, each with the index of the report that caused it.
 fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
-    let own_slave = binding::own_slave(state, &actor.user);
+    let own_slave = scope::own_slave(state, &actor.user);
     let mut counter = BatchCounter {
         state,
         default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
-        admission: Admission::new(state, &actor.user, !binding::is_fleet(own_slave.as_ref()), reports.len()),
+        admission: Admission::new(state, &actor.user, !scope::is_fleet(own_slave.as_ref()), reports.len()),
         own_slave,
         pending: PendingCounts::new(reports.len()),
-        many: reports.len() > 1,
+        has_several_reports: reports.len() > 1,
         ids: BTreeSet::new(),
         bytes: Vec::new(),
     };
+
     let mut closed = Vec::new();
     let mut number = 0;
     for chunk in reports.chunks_mut(PREFETCHED) {
-        if counter.many {
+        if counter.has_several_reports {
             let slots = state.slaves.prefetch(chunk.iter().map(|counted| counted.report.slave));
-            chunk.iter_mut().zip(slots).for_each(|(counted, slot)| counted.slot = slot);
+            for (counted, slot) in chunk.iter_mut().zip(slots) {
+                counted.slot = slot;
+            }
         }
         for counted in chunk {
             closed.extend(counter.count_report(counted).into_iter().map(|event| (number, event)));
@@ -160,32 +170,37 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     /// close the excess ones.
     fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
         let found = self.state.slaves.find(counted.slot, counted.report.slave);
-        let (status, counts) = match self.day_and_bytes(found, &counted.report) {
-            Err(refusal) => (ReportStatus::Refused(refusal), None),
-            Ok(None) => (ReportStatus::Duplicate, None),
+
+        let mut closed = Vec::new();
+        let status = match self.day_and_bytes(found, &counted.report) {
+            Err(refusal) => ReportStatus::Refused(refusal),
+            Ok(None) => ReportStatus::Duplicate,
             Ok(Some((day, bytes))) => {
-                let open = day == self.state.calendar.today;
-                (if open { ReportStatus::Accepted } else { ReportStatus::Late(day) }, Some((day, bytes)))
+                closed = self.mark_counted(found, &counted.report);
+                if let Some(pool) = self.pool_for(&counted.report, day, bytes) {
+                    counted.pool = Some(pool.uid);
+                    counted.stack = pool.stack.clone();
+                    counted.disallowed = disallowed(pool.sourcetypes, &counted.report.rows);
+                }
+                counted.bytes = bytes;
+                shape::squash(&mut counted.report.rows, self.state.settings.squash_threshold);
+
+                if day == self.state.calendar.today { ReportStatus::Accepted } else { ReportStatus::Late(day) }
             }
         };
-        let mut closed = Vec::new();
-        if let Some((day, bytes)) = counts {
-            closed = self.mark_counted(found, &counted.report);
-            if let Some(pool) = self.pool_for(&counted.report, day, bytes) {
-                (counted.pool, counted.stack) = (Some(pool.uid), pool.stack.clone());
-                counted.disallowed = disallowed(pool.sourcetypes, &counted.report.rows);
-            }
-            counted.bytes = bytes;
-            shape::squash(&mut counted.report.rows, self.state.settings.squash_threshold);
-        } else {
+
+        // The result goes into the journal, which does not need the contents of a report that was not counted.
+        if matches!(status, ReportStatus::Refused(_) | ReportStatus::Duplicate) {
             counted.report.rows = RowRefs::default();
             counted.report.levels.clear();
         }
         if status == ReportStatus::Refused(ReportRefusal::Malformed) {
             shorten(&mut counted.report);
         }
+
         counted.report.time = None;
-        (counted.status, counted.slot) = (status, found.slot);
+        counted.status = status;
+        counted.slot = found.slot;
         closed
     }
 
@@ -195,19 +210,25 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         found: SlaveLookup<'_>,
         report: &ReportRef<'a>,
     ) -> Result<Option<(Day, u64)>, ReportRefusal> {
-        if self.own_slave.as_ref().is_some_and(|own| !binding::allows(self.state, own, report.slave)) {
+        if self.own_slave.as_ref().is_some_and(|own| !scope::allows(self.state, own, report.slave)) {
             return Err(ReportRefusal::NotYourSlave);
         }
         check_shape(found.slave.is_some(), report)?;
         if found.slave.is_none() && self.state.rules.has_strict_names() && matches!(report.slave.trim(), "." | "..") {
             return Err(ReportRefusal::Malformed);
         }
-        if self.is_known(found, report)? {
+
+        // Detect duplicates before checking the age and the limits, which must not refuse a report that was counted.
+        if self.is_duplicate(found, report)? {
             return Ok(None);
         }
+
         let calendar = &self.state.calendar;
-        let day =
-            report.time.map_or(Some(calendar.today), |time| calendar.day_of(time)).ok_or(ReportRefusal::TooOld)?;
+        let day = match report.time {
+            Some(time) => calendar.day_of(time).ok_or(ReportRefusal::TooOld)?,
+            None => calendar.today,
+        };
+
         let bytes = sum(&report.rows).ok_or(ReportRefusal::Overflow)?;
         self.bytes_on(day).checked_add(bytes).ok_or(ReportRefusal::Overflow)?;
         if let Some(admission) = &mut self.admission {
@@ -219,19 +240,18 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     /// Returns the total bytes for a day, including those counted so far in this intent. No other sum can exceed this
     /// total, so it is the only one that needs an overflow check.
     fn bytes_on(&self, day: Day) -> u64 {
-        let stored = || {
-            let today = day == self.state.calendar.today;
-            if today {
-                self.state.usage.today.bytes
-            } else {
-                self.state.usage.days.get(&day).map_or(0, |totals| totals.bytes)
-            }
-        };
-        self.bytes.iter().find(|(counted_day, _)| *counted_day == day).map_or_else(stored, |(_, bytes)| *bytes)
+        if let Some((_, bytes)) = self.bytes.iter().find(|(counted_day, _)| *counted_day == day) {
+            return *bytes;
+        }
+        if day == self.state.calendar.today {
+            return self.state.usage.today.bytes;
+        }
+        self.state.usage.days.get(&day).map_or(0, |totals| totals.bytes)
     }
 
-    fn is_known(&self, found: SlaveLookup<'_>, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
-        let Some(sequence) = report.sequence else { return self.is_id_known(report) };
+    fn is_duplicate(&self, found: SlaveLookup<'_>, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
+        let Some(sequence) = report.sequence else { return self.is_duplicate_id(report) };
+
         let status = match (self.pending.get(report.slave, found.slot), found.slave) {
             (Some(PendingCount::Epochs(pending)), _) => {
                 sequence::status(&pending.0, &pending.1, &report.epoch, sequence)
@@ -242,14 +262,15 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
                 let stored = sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence);
                 // If the sequence number is above the highest one in the state, it was counted earlier in this intent.
                 // A lower number may still fill an old gap.
-                let since = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
-                if since { SequenceStatus::Counted } else { stored }
+                let is_pending = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
+                if is_pending { SequenceStatus::Counted } else { stored }
             }
             (Some(PendingCount::UpTo(_)) | None, Some(known)) => {
                 sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence)
             }
             (Some(PendingCount::UpTo(_)) | None, None) => SequenceStatus::New,
         };
+
         match status {
             SequenceStatus::New => Ok(false),
             SequenceStatus::Counted => Ok(true),
@@ -259,21 +280,24 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
     /// Returns true if a report without a sequence number has already been counted. Report ids are remembered for an
     /// hour, so the report's timestamp must be within that hour.
-    fn is_id_known(&self, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
+    fn is_duplicate_id(&self, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
         if report.report_id.is_empty() {
             return Err(ReportRefusal::Unidentified);
         }
+
         let state = self.state;
         let id = id_hash(report.slave, &report.report_id);
         if self.ids.contains(&id) || state.report_ids.is_known(id, state.now) {
             return Ok(true);
         }
+
         let within = |time: &Moment| {
             time.plus_ms(REPORT_ID_MEMORY_MS) > state.now && *time <= state.now.plus_ms(REPORT_ID_MEMORY_MS)
         };
         if !report.time.as_ref().is_some_and(within) {
             return Err(ReportRefusal::TimeRequired);
         }
+
         let max = if state.rules.has_account_limits() { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
         if state.report_ids.len() + self.ids.len() >= max && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
@@ -284,24 +308,31 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     /// Chooses the pool for an accepted report, and adds its bytes to the running total.
     fn pool_for(&mut self, report: &ReportRef<'_>, day: Day, bytes: u64) -> Option<CountingPool<'s>> {
         let state = self.state;
-        if self.many {
+        if self.has_several_reports {
             let total = self.bytes_on(day).saturating_add(bytes);
             match self.bytes.iter_mut().find(|(counted_day, _)| *counted_day == day) {
                 Some((_, before)) => *before = total,
                 None => self.bytes.push((day, total)),
             }
         }
-        let past = (day != state.calendar.today).then(|| placement::pool_on(state, report.slave, day)).flatten();
-        match past.map(|uid| uid.map(|uid| (uid, late::pool_on(state, uid, day)))) {
-            Some(None) => None,
-            Some(Some((uid, Some(past)))) => Some(CountingPool::new(state, uid, &past.stack)),
-            Some(Some((_, None))) | None if state.pools.by_slave.is_empty() && report.pool.is_empty() => {
-                self.default_pool
+
+        // A late report belongs to the pool that its slave was in on that day. If the slave was in no pool, neither is
+        // the report.
+        if day != state.calendar.today
+            && let Some(past_pool) = placement::pool_on(state, report.slave, day)
+        {
+            let uid = past_pool?;
+            if let Some(history) = late::pool_on(state, uid, day) {
+                return Some(CountingPool::new(state, uid, &history.stack));
             }
-            Some(Some((_, None))) | None => match placement::chosen_pool(state, report.slave, &report.pool) {
-                Some(pool) => Some(CountingPool::of_pool(state, pool)),
-                None => self.default_pool,
-            },
+        }
+
+        if state.pools.by_slave.is_empty() && report.pool.is_empty() {
+            return self.default_pool;
+        }
+        match placement::chosen_pool(state, report.slave, &report.pool) {
+            Some(pool) => Some(CountingPool::of_pool(state, pool)),
+            None => self.default_pool,
         }
     }
 
@@ -313,6 +344,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             self.ids.insert(id_hash(slave, &report.report_id));
             return Vec::new();
         };
+
         let before = self.pending.get(slave, found.slot);
         if let Some(latest) = found.slave.and_then(|known| known.epochs.last())
             && latest.is(&report.epoch)
@@ -325,25 +357,31 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         {
             // A report is usually the next one in the latest epoch. It then adds neither a gap nor an epoch, so nothing
             // needs to be closed.
-            if self.many {
+            if self.has_several_reports {
                 self.pending.put(slave, found.slot, PendingCount::UpTo(sequence));
             }
             return Vec::new();
         }
+
+        // Deciding must not change the state, so find out on a copy of the epochs what has to be closed.
         let mut pending = match before {
             Some(PendingCount::Epochs(pending)) => pending.clone(),
-            to => {
+            Some(PendingCount::UpTo(_)) | None => {
                 let known = found.slave.map(|known| (known.epochs.clone(), known.closed_epochs.clone()));
-                let mut stored = known.unwrap_or_default();
-                if let (Some(PendingCount::UpTo(highest)), Some(latest)) = (to, stored.0.last_mut()) {
-                    (latest.highest, latest.last) = (*highest, self.state.now);
+                let (mut epochs, closed_epochs) = known.unwrap_or_default();
+                if let Some(PendingCount::UpTo(highest)) = before
+                    && let Some(latest) = epochs.last_mut()
+                {
+                    latest.highest = *highest;
+                    latest.last = self.state.now;
                 }
-                Box::new(stored)
+                Box::new((epochs, closed_epochs))
             }
         };
+
         sequence::mark_counted(&mut pending.0, &report.epoch, sequence, self.state.now);
         let closed = close_surplus(report, &mut pending);
-        if self.many {
+        if self.has_several_reports {
             self.pending.put(slave, found.slot, PendingCount::Epochs(pending));
         }
         closed

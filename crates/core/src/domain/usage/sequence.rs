@@ -45,9 +45,13 @@ impl Epoch {
 /// Returns whether a sequence number is new, already counted or refused.
 pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> SequenceStatus {
     let Some(epoch) = epochs.iter().find(|epoch| epoch.is(name)) else {
-        let gone = !closed.is_empty() && closed.contains(&epoch_hash(name));
-        return if gone { SequenceStatus::Refused(ReportRefusal::EpochClosed) } else { SequenceStatus::New };
+        // Check for an empty list first, which saves hashing the name.
+        if !closed.is_empty() && closed.contains(&epoch_hash(name)) {
+            return SequenceStatus::Refused(ReportRefusal::EpochClosed);
+        }
+        return SequenceStatus::New;
     };
+
     let holds = |range: &Range| (range.first..=range.last).contains(&sequence);
     if sequence > epoch.highest || epoch.missing.iter().any(holds) {
         SequenceStatus::New
@@ -61,6 +65,7 @@ pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> Se
 /// Marks a sequence number as counted.
 pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment) {
     let Some(index) = epochs.iter().position(|epoch| epoch.is(name)) else {
+        // Reports can arrive out of order, so all lower numbers may still be counted.
         let mut missing = Vec::new();
         if let Some(last) = sequence.checked_sub(1) {
             missing.push(Range { first: 0, last });
@@ -76,6 +81,7 @@ pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment)
         });
         return;
     };
+
     let epoch = &mut epochs[index];
     epoch.last = now;
     if sequence > epoch.highest {
@@ -86,6 +92,8 @@ pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment)
     } else {
         remove_missing(&mut epoch.missing, sequence);
     }
+
+    // Keep the epochs in order of use, because `surplus` closes the first one.
     let latest = epochs.len() - 1;
     if index != latest {
         epochs[index..].rotate_left(1);
@@ -106,9 +114,13 @@ pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
     if epochs.len() > MAX_OPEN_EPOCHS {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));
     }
+
+    // Only the epoch of the latest report can have gained a gap.
     let latest = epochs.last()?;
-    let over = latest.missing.len() > MAX_MISSING_RANGES;
-    latest.missing.first().filter(|_| over).map(|range| Surplus::Gap(*range))
+    if latest.missing.len() > MAX_MISSING_RANGES {
+        return Some(Surplus::Gap(latest.missing[0]));
+    }
+    None
 }
 
 /// Closes a range of missing sequence numbers.

@@ -210,8 +210,8 @@ fn check_password(password: &str) -> Result<()> {
     password::check(password).map_err(|error| bad_body(error.to_string()))
 }
 
-/// Returns the requested change to a user's source binding. Older rules have no bindings, so removing one is a no-op.
-fn source_binding(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
+/// Returns the requested change to a user's source scope. Older rules have no such scope, so removing one is a no-op.
+fn source_scope(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
     match source {
         _ if call.view().state.rules.binds_users_to_sources() => Ok(source.map(|source| source.map(Name::from))),
         Some(Some(_)) => Err(needs_upgrade("binding a user to a source").into()),
@@ -222,7 +222,7 @@ fn source_binding(call: &Call, source: Option<Option<String>>) -> Result<Option<
 pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewUser>().await?;
     check_password(&request.password.0)?;
-    let source = source_binding(call, request.source.map(Some))?.flatten();
+    let source = source_scope(call, request.source.map(Some))?.flatten();
     let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
     let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
     let has_none = request.password.0.starts_with(password::DISCARDED) && call.view().state.rules.guards_accounts();
@@ -242,7 +242,7 @@ pub(in crate::api::native) async fn edit_user(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::UserChanges>().await?;
     let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
     let slave = request.slave.map(|slave| slave.map(Name::from));
-    let command = match source_binding(call, request.source)? {
+    let command = match source_scope(call, request.source)? {
         Some(source) => UserCommand::EditBoundUser { name: user, roles, disabled, slave, source },
         None => UserCommand::EditUser { name: user, roles, disabled, slave },
     };

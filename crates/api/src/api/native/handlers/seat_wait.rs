@@ -16,7 +16,7 @@ use crate::api::shedding::{self, Load, Work};
 
 /// Maximum wait for a seat. A long poll gets an extended deadline, which leaves time for the claim.
 const MAX_WAIT_MS: u64 = 20_000;
-/// On a crowded node, clients up to this position still wait on their connections, so that freed seats are not left idle.
+/// On a crowded node, clients up to this position keep their connections, so that freed seats are not left idle.
 const MAX_POSITION_WHEN_CROWDED: u64 = 250;
 /// A client is only turned away this soon after its entry was renewed, so that it has most of its lease left.
 const MAX_RENEWAL_AGE_MS: u64 = 5_000;
@@ -37,6 +37,7 @@ pub(super) async fn wait(call: &Call, view: View, id: u64, wait: Duration) -> Re
     if wait.is_zero() || call.head.dry_run {
         return Ok(view);
     }
+
     let Some(entry) = view.state.seats.queue_entries.get(&id) else { return Ok(view) };
     if !may_wait(call.head.load, &view.state, entry) {
         return Ok(view);
@@ -54,19 +55,23 @@ pub(super) fn admit(call: &Call, wait: Duration) -> Result<()> {
     if wait.is_zero() || call.head.load == Load::Normal {
         return Ok(());
     }
+
     let state = &call.view().state;
     let Some(entry) = shedding::own_seat_id(call).and_then(|id| state.seats.queue_entries.get(&id)) else {
         return Ok(());
     };
 
     let lease_ms = state.seats.rules_of(&entry.seat_type).place_ms;
-    let needs_renewal = entry.ends < state.now.plus_ms(lease_ms - MAX_RENEWAL_AGE_MS.min(lease_ms / 10));
+    let max_age_ms = MAX_RENEWAL_AGE_MS.min(lease_ms / 10);
+    let needs_renewal = entry.ends < state.now.plus_ms(lease_ms - max_age_ms);
     if needs_renewal || may_wait(call.head.load, state, entry) {
         return Ok(());
     }
 
     // The first few clients return sooner, because a granted seat stays idle until its client does.
-    let retry_after_s = (lease_ms / 3 / 1_000).min(wait.as_secs()).min(queue::position(&state.seats, entry)).max(1);
+    let position = queue::position(&state.seats, entry);
+    let heartbeat_interval_s = lease_ms / 3 / 1_000;
+    let retry_after_s = heartbeat_interval_s.min(wait.as_secs()).min(position).max(1);
     Err(shedding::turn_away(&call.cx, &call.head, Work::Waiting, retry_after_s))
 }
 

@@ -54,6 +54,7 @@ pub(in crate::api::native) async fn give_back(call: &mut Call) -> Result {
             .into());
         }
     };
+
     let command = match ending {
         Some(ending) if call.view().state.seats.evidence.sessions.contains_key(&id) => {
             SeatCommand::Finish { id, ending }
@@ -122,22 +123,27 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
 
 fn stale_source(state: &State, seat_type: &Name) -> Option<String> {
     let bound = state.seats.bindings.types.get(seat_type)?;
-    bound.current(state.now).is_none().then(|| bound.binding.source.to_string())
+    if bound.current(state.now).is_some() {
+        return None;
+    }
+    Some(bound.binding.source.to_string())
 }
 
 fn unlicensed(state: &State, seat_type: &Name) -> Option<u64> {
     if state.seats.bindings.is_external(seat_type) {
         return None;
     }
-    let licensed = state.seats.types.get(seat_type).map_or(0, |kind| kind.count);
-    state.seats.tally(seat_type).held.checked_sub(licensed).filter(|seats| *seats > 0)
+
+    let licensed = state.seats.types.get(seat_type).map_or(0, |definition| definition.count);
+    let held = state.seats.tally(seat_type).held;
+    if held > licensed { Some(held - licensed) } else { None }
 }
 
 const fn state_of(session: &Session) -> SeatState {
     if session.borrowed { SeatState::Borrowed } else { SeatState::Held }
 }
 
-fn one(state: &State, id: u64) -> Result<schema::Seat> {
+fn find_seat(state: &State, id: u64) -> Result<schema::Seat> {
     let found = seats::seat(state, id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
     Ok(seat(state, &found))
 }
@@ -145,14 +151,20 @@ fn one(state: &State, id: u64) -> Result<schema::Seat> {
 /// Lists the caller's own sessions and queue entries, or everyone's if the caller has the `view` right.
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     may_see(call)?;
+
     let param = |name| call.head.param(name).map(Name::from);
-    let (seat_type, state, address) = (param("type"), param("state"), param("address"));
-    let mine = (!call.caller().may(Right::View)).then(|| call.caller().actor.user.clone());
-    let user = mine.or_else(|| param("user"));
+    let seat_type = param("type");
+    let state = param("state");
+    let address = param("address");
+    let user = if call.caller().may(Right::View) { param("user") } else { Some(call.caller().actor.user.clone()) };
     let search = list::search(call);
-    let all = seat_type.is_none() && state.is_none() && address.is_none() && user.is_none() && search.is_empty();
-    let held = &call.view().state.seats;
-    let total = all.then(|| held.sessions.len() + held.queue_entries.len());
+
+    // The total of a filtered list is omitted, because counting it would require a scan.
+    let is_unfiltered =
+        seat_type.is_none() && state.is_none() && address.is_none() && user.is_none() && search.is_empty();
+    let seats = &call.view().state.seats;
+    let total = if is_unfiltered { Some(seats.sessions.len() + seats.queue_entries.len()) } else { None };
+
     list::response(call, total, move |view, after, limit| {
         let frozen = &view.state;
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
@@ -163,9 +175,12 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
                 && matches(&state, found.state.as_str())
                 && matches(&address, found.address)
                 && [found.user, found.seat_type, found.address, found.client].iter().any(|text| search.is_in(text));
-            (found.id, is_match.then(|| one(frozen, found.id).ok()).flatten())
+            let seat = if is_match { find_seat(frozen, found.id).ok() } else { None };
+            (found.id, seat)
         };
-        let (sessions, entries) = (&frozen.seats.sessions, &frozen.seats.queue_entries);
+
+        let sessions = &frozen.seats.sessions;
+        let entries = &frozen.seats.queue_entries;
         match &user {
             Some(user) => {
                 let ids = frozen.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
@@ -209,7 +224,8 @@ fn merge<'a>(
     left: impl Iterator<Item = Listed<'a>>,
     right: impl Iterator<Item = Listed<'a>>,
 ) -> impl Iterator<Item = Listed<'a>> {
-    let (mut left, mut right) = (left.peekable(), right.peekable());
+    let mut left = left.peekable();
+    let mut right = right.peekable();
     std::iter::from_fn(move || match (left.peek(), right.peek()) {
         (Some(a), Some(b)) if a.id > b.id => right.next(),
         (None, Some(_)) => right.next(),
@@ -221,10 +237,14 @@ fn merge<'a>(
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let id = call.number()?;
     may_see(call)?;
+
     let state = &call.view().state;
-    let found = seats::seat(state, id).map(|found| seat(state, &found));
-    let mine = |seat: &schema::Seat| call.caller().may(Right::View) || *seat.user == *call.caller().actor.user;
-    Ok(Response::ok(&found.filter(mine).ok_or_else(|| missing("seat or place in line", &id.to_string()))?))
+    let not_found = || missing("seat or place in line", &id.to_string());
+    let found = seat(state, &seats::seat(state, id).ok_or_else(not_found)?);
+    if !call.caller().may(Right::View) && *found.user != *call.caller().actor.user {
+        return Err(not_found());
+    }
+    Ok(Response::ok(&found))
 }
 
 /// Takes a seat, or waits for one.
@@ -233,54 +253,52 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     let wait = seat_wait::wait_time(request.wait_ms)?;
     seat_wait::admit(call, wait)?;
 
-    let over = match request.over.as_deref() {
+    let overflow_policy = match request.over.as_deref() {
         None | Some("clamp") => OverflowPolicy::Clamp,
         Some("refuse") => OverflowPolicy::Refuse,
         Some(_) => return Err(bad_body("`over` must be `clamp` or `refuse`")),
     };
-    let token = if request.token && !call.head.dry_run { Some(new_token()?) } else { None };
+    // The token is generated here, because the domain rules cannot use randomness. Only its hash enters the log.
+    let token = if request.token && !call.head.dry_run { Some(token::fresh()?) } else { None };
     let command = Checkout {
         seat_type: requested_type(request.seat_type),
         workers: request.workers,
-        overflow_policy: over,
+        overflow_policy,
         hash: token.as_ref().map(|(_, hash)| *hash),
         queue: request.queue,
         address: client_address(call.view().state.rules, call.head.peer),
         client: request.client.into(),
     };
+
     let seat_type = command.seat_type.clone();
     let submitted = call.submit(Command::Seat(SeatCommand::Checkout(command)), &body).await;
     let reply = match submitted {
         Ok(reply) => reply,
         Err(error) => {
-            if let Ok(here) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
-                count_denied(&call.head, &here.state, seat_type.as_ref(), &error);
+            if let Ok(view) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
+                count_denied(&call.head, &view.state, seat_type.as_ref(), &error);
             }
             return Err(error);
         }
     };
-    let id = seat_of(&reply.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
+
+    let id = seat_id(&reply.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
     let state = seat_wait::wait(call, reply.view, id, wait).await?.state;
-    let held = state.seats.sessions.get(&id);
-    if let Some(session) = held {
-        count(&call.head, &session.seat_type, "granted", "ok");
+    let Some(session) = state.seats.sessions.get(&id) else { return seat_response(&state, id, None) };
+    count_checkout(&call.head, &session.seat_type, "granted", "ok");
+
+    let Some((token, hash)) = token else { return seat_response(&state, id, None) };
+    let stored_token = session.token.and_then(|id| state.accounts.tokens.get(id));
+    if stored_token.is_some_and(|stored| stored.hash == hash) {
+        return seat_response(&state, id, Some(token));
     }
-    let has = |hash: &Hash| {
-        held.and_then(|session| state.accounts.tokens.get(session.token?)).is_some_and(|at| at.hash == *hash)
-    };
-    match token {
-        Some((token, hash)) if has(&hash) => seat_reply(&state, id, Some(token)),
-        Some((token, hash)) if held.is_some() => set_token(call, id, token, hash).await,
-        Some(_) | None => seat_reply(&state, id, None),
-    }
+
+    // A seat that was granted from the queue has no token yet, so assigning one takes a second write.
+    set_token(call, id, token, hash).await
 }
 
-fn new_token() -> Result<(String, Hash)> {
-    Ok(token::fresh()?)
-}
-
-fn seat_reply(state: &State, id: u64, token: Option<String>) -> Result {
-    let seat = one(state, id)?;
+fn seat_response(state: &State, id: u64, token: Option<String>) -> Result {
+    let seat = find_seat(state, id)?;
     let status = if seat.state == SeatState::Waiting { StatusCode::ACCEPTED } else { StatusCode::CREATED };
     Ok(Response::json(status, &schema::SeatAnswer { token, seat }).with("cache-control", "no-store"))
 }
@@ -290,13 +308,17 @@ async fn set_token(call: &Call, id: u64, token: String, hash: Hash) -> Result {
     let command = Command::Seat(SeatCommand::Claim { id, hash });
     let mut head = Head::clone(&call.head);
     head.deadline = head.deadline.max(Instant::now() + MIN_CLAIM_TIME);
+
     let reply = submit(&call.cx, &head, &call.caller().actor, None, &command).await?;
     call.head.record.set(reply.seq);
-    seat_reply(&reply.view.state, id, (!call.head.dry_run).then_some(token))
+
+    // A dry run stores nothing, so its token would not work.
+    let token = if call.head.dry_run { None } else { Some(token) };
+    seat_response(&reply.view.state, id, token)
 }
 
 /// The id of the seat or queue entry that a checkout resulted in.
-fn seat_of(outcome: &Outcome) -> Option<u64> {
+fn seat_id(outcome: &Outcome) -> Option<u64> {
     let Outcome::Done(events) = outcome else { return None };
     events.iter().find_map(|event| match event {
         Event::Seat(SeatEvent::Taken { session, .. }) => Some(session.id),
@@ -315,13 +337,13 @@ pub(in crate::api::native) async fn heartbeat(call: &mut Call) -> Result {
 
     let reply = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
     let view = seat_wait::wait(call, reply.view, id, wait).await?;
-    Ok(with_cluster(Response::ok(&one(&view.state, id)?), &call.head, &view.state))
+    Ok(with_cluster(Response::ok(&find_seat(&view.state, id)?), &call.head, &view.state))
 }
 
 pub(in crate::api::native) async fn claim(call: &mut Call) -> Result {
     let id = call.number()?;
     call.no_body().await?;
-    let (token, hash) = new_token()?;
+    let (token, hash) = token::fresh()?;
     set_token(call, id, token, hash).await
 }
 
@@ -332,20 +354,26 @@ pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
         // Check first that a proof can be signed, so that no seat is borrowed without one.
         signer.at(call.view().state.now.seconds()).map_err(failed)?;
     }
+
     let reply = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
     let state = &reply.view.state;
     let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
-    let prove = || borrow_proof::prove(&call.cx, state, session).map_err(failed);
-    let proof = if call.head.dry_run { None } else { prove()? };
+
+    let proof = if call.head.dry_run { None } else { borrow_proof::prove(&call.cx, state, session).map_err(failed)? };
     let shortened = session.ends < reply.at.plus_ms(request.for_ms);
-    Ok(Response::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof, shortened }))
+    Ok(Response::ok(&schema::BorrowAnswer { seat: find_seat(state, id)?, proof, shortened }))
 }
 
 /// Ends a session or a queue entry.
 async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Result {
+    // Look up the session first, because the state after the write no longer contains it.
     let held = call.view().state.seats.sessions.get(&id).cloned();
     let reply = call.submit(Command::Seat(command), body).await?;
-    if let Some(session) = held.filter(|_| !reply.repeated && !call.head.dry_run) {
+
+    if let Some(session) = held
+        && !reply.repeated
+        && !call.head.dry_run
+    {
         let seconds = reply.at.0.saturating_sub(session.since.0) / 1_000;
         histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
             .record(metrics::value(seconds));
@@ -353,7 +381,7 @@ async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Res
     Ok(done())
 }
 
-fn count(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
+fn count_checkout(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
     if !head.dry_run {
         counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type.to_owned(), "result" => result, "reason" => reason)
             .increment(1);
@@ -373,10 +401,11 @@ fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &Ap
         ApiError::Unavailable(_) | ApiError::TooLate { .. } => ("error", "no_quorum"),
         _other => ("error", "other"),
     };
+
     let types = &state.seats.types;
     let seat_type = match seat_type {
         Some(seat_type) => types.get(seat_type).map(|kind| &kind.name),
         None => types.get_min().map(|(name, _)| name),
     };
-    count(head, seat_type.map_or("unknown", |name| name), result, reason);
+    count_checkout(head, seat_type.map_or("unknown", |name| name), result, reason);
 }

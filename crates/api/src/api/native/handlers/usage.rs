@@ -41,16 +41,19 @@ pub(super) fn with_cluster(response: Response, head: &Head, state: &State) -> Re
 
 /// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
-    if call.head.header("content-type").is_some_and(is_lines) {
+    if call.head.header("content-type").is_some_and(is_ndjson) {
         return usage_stream::start(call);
     }
+
     let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
     let reports = parse(&body)?;
-    let interval_ms = call.view().state.settings.report_interval_ms;
-    let nodes = call.head.header(NODES).map(|_| node_urls(&call.cx.replica.status().members));
-    if let Some(nodes) = nodes {
+    if call.head.header(NODES).is_some() {
+        let nodes = node_urls(&call.cx.replica.status().members);
         return report_of_agent(call, reports, &body, &nodes).await;
     }
+
+    // Read the setting now, because submitting releases the call's view.
+    let interval_ms = call.view().state.settings.report_interval_ms;
     submit(call, reports, &body, |results, next| {
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
     })
@@ -67,6 +70,7 @@ async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nod
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
     })
     .await?;
+
     let response = response.with(NODES, nodes);
     let view = match call.cx.replica.view(consistency, call.head.deadline).await {
         Ok(view) => view,
@@ -74,14 +78,17 @@ async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nod
         Err(_) if consistency == Consistency::Stale => return Ok(response),
         Err(error) => return Err(error.into()),
     };
+
     let state = &view.state;
-    let response = response.with(CLUSTER, &state.cluster_id);
-    let ancestors: Vec<&str> = state.ancestors.iter().map(|ancestor| ancestor.cluster_id.as_str()).collect();
-    let response = if ancestors.is_empty() { response } else { response.with(RESTORED_FROM, &ancestors.join(" ")) };
-    Ok(match state.backups.covered() {
-        Some(seq) => response.with(BACKUP, &seq.to_string()),
-        None => response,
-    })
+    let mut response = response.with(CLUSTER, &state.cluster_id);
+    if !state.ancestors.is_empty() {
+        let ancestors: Vec<&str> = state.ancestors.iter().map(|ancestor| ancestor.cluster_id.as_str()).collect();
+        response = response.with(RESTORED_FROM, &ancestors.join(" "));
+    }
+    if let Some(seq) = state.backups.covered() {
+        response = response.with(BACKUP, &seq.to_string());
+    }
+    Ok(response)
 }
 
 /// Returns the members' URLs, separated by spaces.
@@ -92,24 +99,29 @@ fn node_urls(members: &[MemberStatus]) -> String {
 }
 
 /// Returns true if this content type has one JSON value per line.
-fn is_lines(kind: &str) -> bool {
-    let contains = |text: &[u8]| kind.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
+fn is_ndjson(content_type: &str) -> bool {
+    let contains =
+        |text: &[u8]| content_type.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
     contains(b"ndjson") || contains(b"jsonl")
 }
 
 /// The prefix of a batch, ignoring whitespace. `reports` is the only field of a batch, so it always comes first.
-const MANY: &[u8] = b"{\"reports\"";
+const BATCH_PREFIX: &[u8] = b"{\"reports\"";
 
 /// Parses a single report or a batch. The fast parser handles the common form; anything else falls back to serde, which
 /// also produces the error messages.
 fn parse(body: &[u8]) -> Result<ReportBatch> {
-    read::reports(body).map_or_else(|| parse_any(body).map(ReportBatch::from), Ok)
+    if let Some(reports) = read::reports(body) {
+        return Ok(reports);
+    }
+    parse_with_serde(body).map(ReportBatch::from)
 }
 
-fn parse_any(body: &[u8]) -> Result<Vec<Report>> {
+fn parse_with_serde(body: &[u8]) -> Result<Vec<Report>> {
     let mut bare = body.iter().filter(|byte| !byte.is_ascii_whitespace());
-    let many = MANY.iter().all(|expected| bare.next() == Some(expected));
-    let reports = if many { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
+    let is_batch = BATCH_PREFIX.iter().all(|expected| bare.next() == Some(expected));
+    let reports = if is_batch { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
+
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(bad_body(format!(
             "a request can have at most {MAX_REPORTS_PER_INTENT} reports; stream larger batches as application/x-ndjson"
@@ -122,6 +134,7 @@ pub(super) fn translate(report: schema::Report) -> Result<Report> {
     if report.rows.len() > MAX_ROWS_PER_REPORT {
         return Err(bad_body(format!("a report can have at most {MAX_ROWS_PER_REPORT} rows")));
     }
+
     let time =
         report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
     let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
@@ -163,34 +176,38 @@ pub(super) async fn submit<T>(
     if reports.is_empty() {
         return Ok(render(Vec::new(), None));
     }
+
     let reply = call.submit(Command::ReportUsage { reports }, body).await?;
     let state = &reply.view.state;
     let counted = reply.outcome.reports();
     if state.pools.has_warnings {
         state.slaves.prefetch_reporters(&counted);
     }
+
     let mut results = Vec::with_capacity(counted.len());
     // Consecutive reports usually have the same status and pool, so look these up once per group.
-    for uniform in
+    for group in
         counted.chunk_by(|one, next| discriminant(&one.status) == discriminant(&next.status) && one.pool == next.pool)
     {
-        let pool = uniform[0].pool.and_then(|uid| pool_name(state, uid));
+        let pool = group[0].pool.and_then(|uid| pool_name(state, uid));
         if !call.head.dry_run {
-            count(uniform, pool, &call.cx.request_metrics);
+            record_metrics(group, pool, &call.cx.request_metrics);
         }
-        let mut clear = None;
-        results.extend(uniform.iter().map(|counted| result(counted, pool, &mut clear, state)));
+
+        let mut compliant_placement = None;
+        results.extend(group.iter().map(|counted| result(counted, pool, &mut compliant_placement, state)));
     }
+
     let next = next_report(counted.iter().map(|counted| counted.report.slave), state);
     let delay_ms = shedding::extra_report_delay_ms(call, &state.settings);
     Ok(render(results, next.map(|ms| ms + delay_ms)))
 }
 
-/// Builds the result of one report. `clear` caches a placement history that is known to be free of violations.
+/// Builds the result of one report. `compliant_placement` caches a placement history that has no violations.
 fn result<'a>(
     counted: &'a CountedReport<'_>,
     pool: Option<&'a Name>,
-    clear: &mut Option<u64>,
+    compliant_placement: &mut Option<u64>,
     state: &'a State,
 ) -> schema::ReportResult<'a> {
     let (status, reason, day) = report_status(&counted.status);
@@ -201,15 +218,22 @@ fn result<'a>(
         ReportStatus::Duplicate => slave().and_then(|slave| slave.pool).and_then(|uid| pool_name(state, uid)),
         ReportStatus::Refused(_) => None,
     };
+
     // Skip the slave lookup unless some pool has warnings.
-    let suspect = if state.pools.has_warnings { slave().filter(|slave| *clear != Some(slave.placement)) } else { None };
-    let violating = suspect.is_some_and(|slave| {
+    let mut features = None;
+    if state.pools.has_warnings
+        && let Some(slave) = slave()
+        && *compliant_placement != Some(slave.placement)
+    {
         let warnings = warning::of_slave(state, slave).len();
         if warning::cannot_violate(state, warnings) {
-            *clear = Some(slave.placement);
+            *compliant_placement = Some(slave.placement);
         }
-        warning::is_violating(state, slave, warnings)
-    });
+        if warning::is_violating(state, slave, warnings) {
+            features = Some(disabled_features(state));
+        }
+    }
+
     schema::ReportResult {
         sequence: report.sequence,
         report_id: Some(report.report_id.text()).filter(|id| !id.is_empty()),
@@ -219,7 +243,7 @@ fn result<'a>(
         slave: report.slave,
         day: day.map(Into::into),
         disallowed_bytes: (counted.disallowed > 0).then_some(counted.disallowed),
-        features: violating.then(|| disabled_features(state)),
+        features,
         record: None,
     }
 }
@@ -232,19 +256,20 @@ fn disabled_features(state: &State) -> BTreeMap<String, bool> {
 }
 
 /// Updates the metrics for consecutive reports with the same status and pool.
-fn count(uniform: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMetrics) {
-    let (status, _, _) = report_status(&uniform[0].status);
-    metrics.record_reports(status, uniform.len());
-    let bytes = uniform.iter().map(|counted| counted.bytes).sum();
+fn record_metrics(group: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMetrics) {
+    let (status, _, _) = report_status(&group[0].status);
+    metrics.record_reports(status, group.len());
+
+    let bytes = group.iter().map(|counted| counted.bytes).sum();
     if bytes > 0 {
-        metrics.record_bytes(uniform[0].pool, bytes, || {
-            (uniform[0].stack.to_string(), pool.map(ToString::to_string).unwrap_or_default())
+        metrics.record_bytes(group[0].pool, bytes, || {
+            (group[0].stack.to_string(), pool.map(ToString::to_string).unwrap_or_default())
         });
     }
 }
 
-/// Returns the delay until the next report, which is at least half an interval. Each slave has a fixed offset within the
-/// interval, so that they do not all report at once after a restart. For several slaves, the earliest time is used.
+/// Returns the delay until the next report, which is at least half an interval. Each slave has a fixed offset within
+/// the interval, so that they do not all report at once after a restart. For several slaves, the earliest time is used.
 fn next_report<'a>(slaves: impl Iterator<Item = &'a str>, state: &State) -> Option<u64> {
     let interval = state.settings.report_interval_ms.max(1);
     let soonest = (state.now.0 + interval / 2) % interval;
@@ -335,7 +360,7 @@ mod tests {
         #[test]
         fn the_fast_parser_agrees_with_serde(body in body()) {
             if let Some(reports) = read::reports(body.as_bytes()) {
-                let expected = parse_any(body.as_bytes()).map(ReportBatch::from).ok();
+                let expected = parse_with_serde(body.as_bytes()).map(ReportBatch::from).ok();
                 prop_assert_eq!(debug_text(expected), debug_text(Some(reports)));
             }
         }
@@ -354,7 +379,7 @@ mod tests {
         ] {
             let read = read::reports(usual.as_bytes());
             assert!(read.is_some(), "{usual}");
-            assert_eq!(debug_text(read), debug_text(parse_any(usual.as_bytes()).map(ReportBatch::from).ok()));
+            assert_eq!(debug_text(read), debug_text(parse_with_serde(usual.as_bytes()).map(ReportBatch::from).ok()));
         }
         for other in [
             one.replace("S1", "S\\n"),

@@ -105,7 +105,7 @@ fn covers_mut(state: &mut State) -> &mut Covers {
     covers
 }
 
-fn bound_licenses(state: &State) -> impl Iterator<Item = &License> {
+fn program_licenses(state: &State) -> impl Iterator<Item = &License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(|license: &&License| license.program().is_some())
 }
 
@@ -130,7 +130,7 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
     let id = match event {
         SeatEvent::Taken { session, .. }
             if state.rules.has_covers()
-                && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
+                && program_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
         {
             session.id
         }
@@ -157,7 +157,7 @@ pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
 pub(in crate::domain) fn adopt(state: &mut State) {
     let now = state.now;
     let seats = Arc::clone(&state.seats);
-    let seat_types = bound_types(state);
+    let seat_types = program_types(state);
     for seat_type in &seat_types {
         let offers = Offers::new(state, seat_type);
         let holds = &mut covers_mut(state).holds;
@@ -190,12 +190,12 @@ pub(in crate::domain) fn time_back(state: &mut State) {
     for (key, hold) in holds.active.clone().into_iter().filter(|(_, hold)| hold.live_until != NEVER) {
         holds.end_live(key, hold.live_until.min(now.plus_ms(MAX_PROOF_LEASE_MS + hold.grace_ms)));
     }
-    let seat_types = bound_types(state);
+    let seat_types = program_types(state);
     replan_types(state, &seat_types);
 }
 
-fn bound_types(state: &State) -> BTreeSet<Name> {
-    bound_licenses(state).flat_map(License::seat_grants).map(|grant| grant.seat_type.clone()).collect()
+fn program_types(state: &State) -> BTreeSet<Name> {
+    program_licenses(state).flat_map(License::seat_grants).map(|grant| grant.seat_type.clone()).collect()
 }
 
 /// Covers all sessions of these types. Borrowed seats come first, and then the oldest.
@@ -221,7 +221,7 @@ fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
 
 /// Moves holds from superseded revisions to the revisions that replaced them.
 fn follow_issues(state: &mut State) {
-    let numbered = bound_licenses(state).filter(|license| license.is_numbered());
+    let numbered = program_licenses(state).filter(|license| license.is_numbered());
     let newest: BTreeMap<Name, LicenseId> =
         numbered.filter_map(|license| Some((license.series()?, license.id))).collect();
     let covers = covers_mut(state);

@@ -1,4 +1,4 @@
-//! Statements that a node signs with its own key. Anyone who has the authority's certificate can check them without the
+//! Messages that a node signs with its own key. Anyone who has the authority's certificate can check them without the
 //! cluster. Node keys are the only signing keys in a cluster, because license issuers never share their private keys.
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -48,8 +48,8 @@ impl Signer {
     ///
     /// # Errors
     /// Fails if the system cannot provide random numbers.
-    pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
-        let signature = self.key.sign(&SystemRandom::new(), statement);
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, IdentityError> {
+        let signature = self.key.sign(&SystemRandom::new(), message);
         Ok(signature.map_err(|error| IdentityError::unusable("node's key", error))?.as_ref().to_vec())
     }
 
@@ -100,16 +100,16 @@ impl CurrentSigner {
     }
 }
 
-/// Checks that a node of the authority's cluster signed `statement`, with a certificate that was valid at the time `at`
+/// Checks that a node of the authority's cluster signed `message`, with a certificate that was valid at the time `at`
 /// (seconds since the Unix epoch). Returns the node that signed it.
 ///
 /// # Errors
 /// Fails if the authority did not issue the certificate, the certificate was not valid at that time, or its key did not
-/// sign `statement`.
-pub fn verify_statement(
+/// sign `message`.
+pub fn verify_by_node(
     authority: &str,
     certificate: &str,
-    statement: &[u8],
+    message: &[u8],
     signature: &[u8],
     at: u64,
 ) -> Result<PeerName, IdentityError> {
@@ -125,16 +125,16 @@ pub fn verify_statement(
     let dns = ServerName::try_from(name.dns()).map_err(|error| unusable(&error))?;
     let then = UnixTime::since_unix_epoch(Duration::from_secs(at));
     verifier.verify_server_cert(&node, &[], &dns, &[], then).map_err(|error| unusable(&error))?;
-    verify_signature(certificate, statement, signature).map(|()| name)
+    verify_signature(certificate, message, signature).map(|()| name)
 }
 
-/// Checks that the key of a certificate signed `statement`, regardless of who issued that certificate.
+/// Checks that the key of a certificate signed `message`, regardless of who issued that certificate.
 ///
 /// # Errors
 /// Fails if the signature is invalid.
-pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
+pub fn verify_signature(certificate: &str, message: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
-        .verify(statement, signature)
+        .verify(message, signature)
         .map_err(|_unspecified| {
             IdentityError::unusable("signature", "it does not match the node's key and the signed data")
         })
@@ -159,10 +159,10 @@ mod tests {
         let signer = Signer::new(&node(&ca)).expect("a signer");
         let now = u64::try_from(crate::identity::wall_clock().timestamp()).expect("after 1970");
         let signature = signer.sign(b"seat 7 until noon").expect("a signature");
-        let check = |authority: &str, statement: &[u8], signature: &[u8], at| {
-            verify_statement(authority, signer.certificate(), statement, signature, at)
+        let check = |authority: &str, message: &[u8], signature: &[u8], at| {
+            verify_by_node(authority, signer.certificate(), message, signature, at)
         };
-        let name = check(ca.certificate(), b"seat 7 until noon", &signature, now).expect("a good statement");
+        let name = check(ca.certificate(), b"seat 7 until noon", &signature, now).expect("a valid signature");
         assert_eq!((name.cluster.as_str(), name.node), ("c-1", 3));
         assert!(check(ca.certificate(), b"seat 7 until midnight", &signature, now).is_err());
         assert!(check(ca.certificate(), b"seat 7 until noon", &signature[1..], now).is_err());
@@ -189,6 +189,6 @@ mod tests {
         let signer = Signer::new(&mixed).expect("a signer");
         let signature = signer.sign(b"seat").expect("a signature");
         let now = u64::try_from(crate::identity::wall_clock().timestamp()).expect("after 1970");
-        assert!(verify_statement(ca.certificate(), signer.certificate(), b"seat", &signature, now).is_err());
+        assert!(verify_by_node(ca.certificate(), signer.certificate(), b"seat", &signature, now).is_err());
     }
 }

@@ -1,6 +1,7 @@
-//! Bindings, which restrict the slave and (since rules version 8) the source that an account may report for.
+//! An account's scope: the slave and (since rules version 8) the source that it may report for. The API and the stored
+//! events say that such an account is "bound".
 //!
-//! | bound to | usage of | readings of |
+//! | scoped to | usage of | readings of |
 //! |---|---|---|
 //! | nothing | any slave | any source |
 //! | a slave | that slave | the source of the same name, as in version 0.3 |
@@ -42,13 +43,13 @@ pub(in crate::domain) fn is_fleet(own: Option<&SlaveId>) -> bool {
     own.is_none_or(|own| pattern::prefix(own).is_some())
 }
 
-/// Returns true if an account is bound to a slave or a source.
-pub(in crate::domain) fn is_bound(state: &State, user: &str) -> bool {
+/// Returns true if an account is scoped to a slave or a source.
+pub(in crate::domain) fn is_scoped(state: &State, user: &str) -> bool {
     own_source(state, user).is_some()
 }
 
-/// Appends an event for a changed source binding to the events that create or edit a user.
-pub(super) fn bind(
+/// Appends an event for a changed source scope to the events that create or edit a user.
+pub(super) fn set_source(
     state: &State,
     mut events: Vec<Event>,
     name: &Name,
@@ -63,7 +64,7 @@ pub(super) fn bind(
     Ok(events)
 }
 
-pub(in crate::domain) fn bound(state: &mut State, name: &Name, source: Option<&Name>) {
+pub(in crate::domain) fn source_set(state: &mut State, name: &Name, source: Option<&Name>) {
     match source {
         Some(source) => state.accounts.sources.insert(name.clone(), source.clone()),
         None => state.accounts.sources.remove(name),
