@@ -23,7 +23,7 @@ const MANUAL: Manual = Manual {
         "flexnet.md" "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
         "kubernetes.md" "licensing.md" "monitoring.md" "oidc.md" "operations.md" "performance.md"
         "reporting.md" "routes.md" "seats.md" "security.md" "sizing.md" "sources.md"
-        "statements.md" "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"
+        "statements.md" "tour.md" "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"
     ),
     screenshot: include_bytes!("../docs/console.png"),
 };

@@ -7,6 +7,7 @@ mod docs;
 mod imports;
 mod source;
 mod style;
+mod tour;
 
 use std::fs;
 use std::path::{Path, PathBuf};
