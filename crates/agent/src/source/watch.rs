@@ -105,7 +105,7 @@ async fn report<C: Fn() -> Result<Client, ClientError>>(
         Err(ClientError::Refused { status: 400 | 413, .. }) if read.report.survey.is_some() => {
             send(cluster, request(&read.report.clone().without_survey())).await
         }
-        Err(ClientError::Refused { status: 400, error, .. }) if error.message.contains("unknown field `verdict`") => {
+        Err(ClientError::Refused { error, .. }) if error.code == "bad_body" && read.report.verdict.is_some() => {
             send(cluster, request(&read.report.clone().without_verdict())).await
         }
         sent => sent,
@@ -146,5 +146,33 @@ impl Reader {
             Some(_) => {}
         }
         read
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_client::ClientConfig;
+    use quartermaster_testkit::{MockServer, Reaction};
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn verdict_is_dropped_only_if_the_node_rejects_the_body() {
+        let mut reading: SourceReading = serde_json::from_value(json!({ "kind": "command" })).unwrap();
+        reading.verdict = Some(Default::default());
+        let read = Checked { name: "lm".to_owned(), report: reading, why: String::new(), unclear: Vec::new() };
+
+        for (code, expected) in [("bad_body", &[true, false][..]), ("bad_header", &[true])] {
+            let rejection = json!({ "error": { "code": code, "message": "any text" } }).to_string();
+            let node = MockServer::scripted([Reaction::respond(400, rejection)]);
+            let dir = tempfile::tempdir().unwrap();
+            let connect = || Client::new(ClientConfig::new([node.url.as_str()]));
+            let cluster = Mutex::new(Connection::new(connect, Disk::new(dir.path()), Vec::new()));
+
+            report(&cluster, &read).await.unwrap_err();
+            let had_verdict: Vec<bool> = node.requests().iter().map(|sent| sent.body.contains("verdict")).collect();
+            assert_eq!(had_verdict, expected, "{code}");
+        }
     }
 }

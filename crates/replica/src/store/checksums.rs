@@ -20,7 +20,7 @@ use super::state_db::{FAMILIES, StateDb, VALUES_FAMILY, WHAT, row_key};
 use super::tables::{Run, runs};
 use super::tuning;
 
-/// The operating system's error text for an unreadable sector.
+/// The operating system's error text for an unreadable sector. RocksDB does not pass on the error number.
 const UNREADABLE: &str = "Input/output error";
 
 /// Extension of the directory that holds the hard-linked copy, next to the database.
@@ -185,9 +185,7 @@ impl StateDb {
         match checkpoint.verify() {
             Ok(()) => drop(self.damaged_files().remove(&checkpoint.name())),
             Err(StoreError::Damaged { detail, .. }) => self.add_damage(&checkpoint.name(), &detail),
-            Err(StoreError::Refused { detail, .. }) if detail.contains(UNREADABLE) => {
-                self.add_damage(&checkpoint.name(), &detail);
-            }
+            Err(StoreError::DeviceFailed(error)) => self.add_damage(&checkpoint.name(), &error.to_string()),
             // The checkpoint was removed concurrently.
             Err(_) if checkpoint.bytes().is_err() => {}
             Err(error) => return Err(error),

@@ -102,6 +102,9 @@ pub enum StoreError {
         /// The error text.
         detail: String,
     },
+    /// The operating system returned `EIO`, as it does for an unreadable sector.
+    #[error(transparent)]
+    DeviceFailed(Box<StoreError>),
     /// A compaction was skipped for lack of disk space. Nothing has changed.
     #[error("compaction needs {needed} free bytes at {}, but only {free} are available", path.display())]
     NoRoom {
@@ -137,7 +140,11 @@ impl StoreError {
 
     /// Converts an operating system error.
     pub(super) fn system(what: &'static str, path: &Path, doing: &'static str, error: &io::Error) -> Self {
-        StoreError::Refused { doing, what, path: path.to_owned(), detail: error.to_string() }
+        let refused = StoreError::Refused { doing, what, path: path.to_owned(), detail: error.to_string() };
+        if rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO) {
+            return StoreError::DeviceFailed(Box::new(refused));
+        }
+        refused
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{FeatureHolder, Holding};
 
-use super::output::{Expiries, Status, add_expiry, expiry, holder};
+use super::output::{Expiries, Status, StatusError, add_expiry, expiry, holder};
 
 /// Phrases which say that a server or a vendor daemon is down.
 const OUTAGES: [&str; 4] =
@@ -23,7 +23,7 @@ enum Heading {
 ///
 /// # Errors
 /// Fails if no feature has a count.
-pub fn parse(text: &str) -> Result<Status, String> {
+pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status::default();
     // A server that is named twice is printed twice, and must be counted once.
     let (mut server, mut seen) = ("", BTreeSet::new());

@@ -6,7 +6,7 @@ use jiff::civil::Date;
 use quartermaster_types::api::Holding;
 use serde::Deserialize;
 
-use super::output::{Status, add_expiry, holder};
+use super::output::{Status, StatusError, add_expiry, holder};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,7 +29,7 @@ struct Pool {
     hosts: BTreeMap<String, u64>,
 }
 
-pub(super) fn parse(text: &str) -> Result<Status, String> {
+pub(super) fn parse(text: &str) -> Result<Status, StatusError> {
     let output: Output = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
     let mut status = Status::default();
     for Pool { name, issued, used, expires, hosts } in output.features {

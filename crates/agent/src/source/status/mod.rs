@@ -22,7 +22,7 @@ use quartermaster_types::duration::millis;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use self::output::{Expiries, Feature, Status};
+use self::output::{Expiries, Feature, Status, StatusError};
 use super::fields::{meter, tidy};
 use super::found::Found;
 use crate::config::status_program::ProgramConfig;
@@ -110,8 +110,7 @@ impl StatusProgram {
             _ if exit.success() => json::parse(&text),
             _ => return Err(Failed::new(SourceProblem::Error, format!("{path} failed ({exit})"))),
         };
-        parsed.map_err(|why| {
-            let problem = if why.starts_with("Error") { SourceProblem::Unreachable } else { SourceProblem::Unreadable };
+        parsed.map_err(|StatusError { problem, why }| {
             let exit = if exit.success() { String::new() } else { format!(" ({exit})") };
             Failed::new(problem, format!("{path}{exit}: {}", tidy(&why)))
         })

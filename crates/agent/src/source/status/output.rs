@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use jiff::civil::Date;
-use quartermaster_types::api::{FeatureHolder, Holding};
+use quartermaster_types::api::{FeatureHolder, Holding, SourceProblem};
 
 /// The parsed output of a status program.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -15,6 +15,19 @@ pub struct Status {
     pub outage: Option<String>,
     /// The lines that were not fully understood. They may contain user names.
     pub unclear: Vec<String>,
+}
+
+/// The reason why a status program's output has no counts.
+#[derive(Debug, PartialEq, Eq)]
+pub struct StatusError {
+    pub(crate) problem: SourceProblem,
+    pub(crate) why: String,
+}
+
+impl From<String> for StatusError {
+    fn from(why: String) -> StatusError {
+        StatusError { problem: SourceProblem::Unreadable, why }
+    }
 }
 
 /// The usage of one feature.
@@ -94,13 +107,18 @@ impl Status {
     }
 
     /// Fails unless the usage of at least one feature is known.
-    pub(super) fn finish(self) -> Result<Status, String> {
+    pub(super) fn finish(self) -> Result<Status, StatusError> {
         if self.features.values().any(|feature| feature.used.is_some()) {
-            Ok(self)
-        } else {
-            let unclear = self.unclear.first().map(|line| format!("cannot parse the line `{line}`"));
-            Err(self.outage.or(unclear).unwrap_or_else(|| "the output has no feature with a count".to_owned()))
+            return Ok(self);
         }
+
+        Err(match (self.outage, self.unclear.first()) {
+            // Both lmstat and rlmstat print such a line if they cannot query the server.
+            (Some(why), _) if why.starts_with("Error") => StatusError { problem: SourceProblem::Unreachable, why },
+            (Some(why), _) => why.into(),
+            (None, Some(line)) => format!("cannot parse the line `{line}`").into(),
+            (None, None) => "the output has no feature with a count".to_owned().into(),
+        })
     }
 }
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{FeatureHolder, Holding};
 
-use super::output::{Status, add_expiry, expiry, holder};
+use super::output::{Status, StatusError, add_expiry, expiry, holder};
 
 /// Parses the output of `rlmstat -a`. The pools of a product are added up, whatever their versions.
 ///
 /// # Errors
 /// Fails if no pool is understood.
-pub fn parse(text: &str) -> Result<Status, String> {
+pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status::default();
     // A server that is named twice is printed twice, and must be counted once.
     let (mut sections, mut is_repeat) = (BTreeSet::new(), false);
