@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
+use super::endpoint::{ConnectionKeys, EndpointConfig, OneOrMany, with_connection_keys};
 use super::{MAX_LABEL_BYTES, MAX_NAME_CHARS, is_name};
 use crate::error::AgentError;
 use crate::spool::state::Label;
@@ -16,44 +16,28 @@ const MAX_COUNTERS: usize = 256;
 /// Maximum length of the host in `TEAM@HOST`, in characters. The rest of a slave's name is left for the team.
 const MAX_HOST_CHARS: usize = MAX_NAME_CHARS - 30;
 
-/// One `[[counter]]` table of the file.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CounterSettings {
-    /// The URL of one process's metrics.
-    pub url: String,
-    /// The metric's name, as it appears in the samples.
-    pub metric: String,
-    /// The label values that a series must have to be counted.
-    #[serde(default, rename = "match")]
-    pub matching: BTreeMap<String, LabelMatch>,
-    /// True if the exporter restarts a series from zero after it has left it out of a response.
-    #[serde(default)]
-    pub resets_when_missing: bool,
-    /// The label that names the team. Each team is reported as the slave `TEAM@HOST`.
-    pub slave_label: Option<String>,
-    /// The label that names the sourcetype.
-    pub sourcetype_label: Option<String>,
-    /// The sourcetype of series without that label.
-    pub sourcetype: Option<String>,
-    /// CA certificates to trust instead of the system's.
-    pub ca: Option<PathBuf>,
-    /// The SHA-256 of the CA certificate to trust, which the server must send along with its own.
-    pub ca_sha256: Option<String>,
-    /// The SHA-256 of the server's certificate, to pin it instead of verifying a CA and a name.
-    pub certificate_sha256: Option<OneOrMany>,
-    /// File with a client certificate.
-    pub client_cert: Option<PathBuf>,
-    /// File with the client certificate's key, if it is not in the same file.
-    pub client_key: Option<PathBuf>,
-    /// The HTTP proxy through which the server is reached.
-    pub proxy: Option<String>,
-    /// The user to log in as.
-    pub user: Option<String>,
-    /// File with that user's password.
-    pub password_file: Option<PathBuf>,
-    /// File with a bearer token.
-    pub token_file: Option<PathBuf>,
+with_connection_keys! {
+    /// One `[[counter]]` table of the file.
+    #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct CounterSettings {
+        /// The URL of one process's metrics.
+        pub url: String,
+        /// The metric's name, as it appears in the samples.
+        pub metric: String,
+        /// The label values that a series must have to be counted.
+        #[serde(default, rename = "match")]
+        pub matching: BTreeMap<String, LabelMatch>,
+        /// True if the exporter restarts a series from zero after it has left it out of a response.
+        #[serde(default)]
+        pub resets_when_missing: bool,
+        /// The label that names the team. Each team is reported as the slave `TEAM@HOST`.
+        pub slave_label: Option<String>,
+        /// The label that names the sourcetype.
+        pub sourcetype_label: Option<String>,
+        /// The sourcetype of series without that label.
+        pub sourcetype: Option<String>,
+    }
 }
 
 /// The condition on one label in `match`.
@@ -156,24 +140,11 @@ impl CounterConfig {
 
     /// Returns the validated connection settings. They omit the URL's query, which only counters can have.
     pub(crate) fn endpoint(&self) -> Result<EndpointConfig, String> {
-        let given = self.settings.clone();
+        let given = ConnectionKeys::from(&self.settings);
         if given.user.is_some() != given.password_file.is_some() || given.user.is_some() && given.token_file.is_some() {
             return Err("set either user and password_file, or token_file".to_owned());
         }
-        let settings = EndpointSettings {
-            url: vec![self.shown_url().to_owned()],
-            ca: given.ca,
-            ca_sha256: given.ca_sha256,
-            certificate_sha256: given.certificate_sha256,
-            client_cert: given.client_cert,
-            client_key: given.client_key,
-            proxy: given.proxy,
-            user: given.user,
-            password_file: given.password_file,
-            token_file: given.token_file,
-            api_key_file: None,
-        };
-        settings.decide()
+        given.decide(&[self.shown_url().to_owned()], None)
     }
 
     /// Returns true if the counter's series are reported as one slave per team.

@@ -29,20 +29,55 @@ impl OneOrMany {
     }
 }
 
-/// The connection settings of a table in the file, under the same names.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct EndpointSettings {
-    pub(crate) url: Vec<String>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) ca_sha256: Option<String>,
-    pub(crate) certificate_sha256: Option<OneOrMany>,
-    pub(crate) client_cert: Option<PathBuf>,
-    pub(crate) client_key: Option<PathBuf>,
-    pub(crate) proxy: Option<String>,
-    pub(crate) user: Option<String>,
-    pub(crate) password_file: Option<PathBuf>,
-    pub(crate) token_file: Option<PathBuf>,
-    pub(crate) api_key_file: Option<PathBuf>,
+/// Declares a table of the file with the connection keys added to its own. With `#[serde(flatten)]`, errors would no
+/// longer have the line number of the offending key, nor list the valid keys.
+macro_rules! with_connection_keys {
+    ($(#[$attribute:meta])* $visibility:vis struct $table:ident { $($fields:tt)* }) => {
+        $(#[$attribute])*
+        $visibility struct $table {
+            $($fields)*
+            /// CA certificates to trust instead of the system's.
+            pub ca: Option<PathBuf>,
+            /// The SHA-256 of the CA certificate to trust, which the server must send along with its own.
+            pub ca_sha256: Option<String>,
+            /// The SHA-256 of each certificate of the server, to pin them instead of verifying a CA and a name.
+            pub certificate_sha256: Option<OneOrMany>,
+            /// File with a client certificate.
+            pub client_cert: Option<PathBuf>,
+            /// File with the client certificate's key, if it is not in the same file.
+            pub client_key: Option<PathBuf>,
+            /// The HTTP proxy through which the server is reached.
+            pub proxy: Option<String>,
+            /// The user to log in as.
+            pub user: Option<String>,
+            /// File with that user's password.
+            pub password_file: Option<PathBuf>,
+            /// File with a bearer token.
+            pub token_file: Option<PathBuf>,
+        }
+
+        impl From<&$table> for ConnectionKeys {
+            fn from(table: &$table) -> ConnectionKeys {
+                ConnectionKeys {
+                    ca: table.ca.clone(),
+                    ca_sha256: table.ca_sha256.clone(),
+                    certificate_sha256: table.certificate_sha256.clone(),
+                    client_cert: table.client_cert.clone(),
+                    client_key: table.client_key.clone(),
+                    proxy: table.proxy.clone(),
+                    user: table.user.clone(),
+                    password_file: table.password_file.clone(),
+                    token_file: table.token_file.clone(),
+                }
+            }
+        }
+    };
+}
+pub(super) use with_connection_keys;
+
+with_connection_keys! {
+    /// The keys that sources and counters have in common.
+    pub(super) struct ConnectionKeys {}
 }
 
 /// Validated connection settings.
@@ -90,17 +125,17 @@ pub(crate) enum Scheme {
     ApiKey,
 }
 
-impl EndpointSettings {
-    /// Validates the settings.
-    pub(crate) fn decide(&self) -> Result<EndpointConfig, String> {
-        if !(1..=MAX_URLS).contains(&self.url.len()) {
+impl ConnectionKeys {
+    /// Validates the keys, together with those that differ between the tables.
+    pub(super) fn decide(&self, urls: &[String], api_key_file: Option<PathBuf>) -> Result<EndpointConfig, String> {
+        if !(1..=MAX_URLS).contains(&urls.len()) {
             return Err(format!("invalid url: expected 1 to {MAX_URLS} URLs"));
         }
-        let urls = self.url.iter().map(|text| url(text)).collect::<Result<Vec<_>, _>>()?;
+        let urls = urls.iter().map(|text| url(text)).collect::<Result<Vec<_>, _>>()?;
         let proxy = self.proxy.as_deref().filter(|url| !url.is_empty()).map(Proxy::new);
         let proxy = proxy.transpose().map_err(|error| error.to_string())?;
         let transport = Transport { trust: self.trust(&urls)?, identity: self.identity()?, proxy };
-        Ok(EndpointConfig { urls, transport, credential: self.credential()? })
+        Ok(EndpointConfig { urls, transport, credential: self.credential(api_key_file)? })
     }
 
     fn trust(&self, urls: &[Url]) -> Result<Trust, String> {
@@ -135,8 +170,8 @@ impl EndpointSettings {
         }
     }
 
-    fn credential(&self) -> Result<Option<(Scheme, PathBuf)>, String> {
-        match (self.user.clone(), self.password_file.clone(), self.token_file.clone(), self.api_key_file.clone()) {
+    fn credential(&self, api_key_file: Option<PathBuf>) -> Result<Option<(Scheme, PathBuf)>, String> {
+        match (self.user.clone(), self.password_file.clone(), self.token_file.clone(), api_key_file) {
             (None, None, None, None) => Ok(None),
             (Some(user), Some(file), None, None) => Ok(Some((Scheme::Basic { user }, file))),
             (None, None, Some(file), None) => Ok(Some((Scheme::Bearer, file))),

@@ -470,6 +470,8 @@ mod tests {
         let watch = "[[watch]]\npath = '/a'";
         for (text, why) in [
             (format!("state_dir = 'd'\nslaves = 'x'\n{watch}"), "unknown field `slaves`"),
+            ("[[source]]\nca_file = 'a'".to_owned(), "unknown field `ca_file`"),
+            ("[[counter]]\napi_key_file = 'a'".to_owned(), "unknown field `api_key_file`"),
             (watch.to_owned(), "state_dir"),
             ("state_dir = 'd'".to_owned(), "0 watches"),
             ("state_dir = 'd'\n[[watch]]\npath = 'a'".to_owned(), "is not an absolute path"),

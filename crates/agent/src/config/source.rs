@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use quartermaster_types::api::SourceKind;
 use serde::Deserialize;
 
-use super::endpoint::{EndpointConfig, EndpointSettings, OneOrMany};
+use super::endpoint::{ConnectionKeys, EndpointConfig, OneOrMany, with_connection_keys};
 use super::status_program::ProgramConfig;
 use super::{MAX_NAME_CHARS, is_name};
 use crate::error::AgentError;
@@ -15,52 +15,36 @@ use crate::error::AgentError;
 /// Maximum number of sources per agent, which is also the cluster's limit.
 const MAX_SOURCES: usize = 2_000;
 
-/// One `[[source]]` table of the file.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SourceSettings {
-    /// The source's name in the cluster.
-    pub name: String,
-    /// The product that the source runs.
-    pub kind: SourceKind,
-    /// The URL of its management API, or the URLs of several of its nodes.
-    pub url: Option<OneOrMany>,
-    /// The absolute path of the status program, for the kinds `flexnet`, `rlm` and `command`.
-    pub program: Option<PathBuf>,
-    /// The license server that `lmstat` or `rlmstat` queries.
-    pub server: Option<String>,
-    /// The arguments of the program, for the kind `command`.
-    pub args: Option<Vec<String>>,
-    /// The names or patterns of the features to report; defaults to all of them.
-    pub features: Option<Vec<String>>,
-    /// Whether to send the names of the users who hold seats to the cluster.
-    pub user_names: Option<bool>,
-    /// The time between two runs of the program, in milliseconds.
-    pub interval_ms: Option<u64>,
-    /// The program's time limit, in milliseconds.
-    pub timeout_ms: Option<u64>,
-    /// CA certificates to trust instead of the system's.
-    pub ca: Option<PathBuf>,
-    /// The SHA-256 of the CA certificate to trust, which the source must send along with its own.
-    pub ca_sha256: Option<String>,
-    /// The SHA-256 of each certificate of the source, to pin them instead of verifying a CA and a name.
-    pub certificate_sha256: Option<OneOrMany>,
-    /// File with a client certificate.
-    pub client_cert: Option<PathBuf>,
-    /// File with the client certificate's key, if it is not in the same file.
-    pub client_key: Option<PathBuf>,
-    /// The HTTP proxy through which the server is reached.
-    pub proxy: Option<String>,
-    /// The user to log in as.
-    pub user: Option<String>,
-    /// File with that user's password.
-    pub password_file: Option<PathBuf>,
-    /// File with a bearer token.
-    pub token_file: Option<PathBuf>,
-    /// File with an Elasticsearch API key in its encoded form.
-    pub api_key_file: Option<PathBuf>,
-    /// The time zone of the source's license day.
-    pub zone: Option<String>,
+with_connection_keys! {
+    /// One `[[source]]` table of the file.
+    #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct SourceSettings {
+        /// The source's name in the cluster.
+        pub name: String,
+        /// The product that the source runs.
+        pub kind: SourceKind,
+        /// The URL of its management API, or the URLs of several of its nodes.
+        pub url: Option<OneOrMany>,
+        /// The absolute path of the status program, for the kinds `flexnet`, `rlm` and `command`.
+        pub program: Option<PathBuf>,
+        /// The license server that `lmstat` or `rlmstat` queries.
+        pub server: Option<String>,
+        /// The arguments of the program, for the kind `command`.
+        pub args: Option<Vec<String>>,
+        /// The names or patterns of the features to report; defaults to all of them.
+        pub features: Option<Vec<String>>,
+        /// Whether to send the names of the users who hold seats to the cluster.
+        pub user_names: Option<bool>,
+        /// The time between two runs of the program, in milliseconds.
+        pub interval_ms: Option<u64>,
+        /// The program's time limit, in milliseconds.
+        pub timeout_ms: Option<u64>,
+        /// File with an Elasticsearch API key in its encoded form.
+        pub api_key_file: Option<PathBuf>,
+        /// The time zone of the source's license day.
+        pub zone: Option<String>,
+    }
 }
 
 /// A validated source.
@@ -114,9 +98,11 @@ impl SourceSettings {
         if let Some(key) = if runs_program { self.http_key() } else { self.program_key() } {
             return Err(format!("{key} does not apply to kind {}", self.kind));
         }
-        let access = match self.url {
+        let access = match &self.url {
             _ if runs_program => Access::Program(ProgramConfig::decide(self)?),
-            Some(_) => Access::Http(Box::new(self.clone().endpoint().decide()?)),
+            Some(urls) => {
+                Access::Http(Box::new(ConnectionKeys::from(self).decide(urls.as_slice(), self.api_key_file.clone())?))
+            }
             None => return Err("url is required".to_owned()),
         };
         Ok(SourceConfig { name: self.name.clone(), kind: self.kind, access, zone: self.zone()? })
@@ -149,22 +135,6 @@ impl SourceSettings {
             ("interval_ms", self.interval_ms.is_some()),
             ("timeout_ms", self.timeout_ms.is_some()),
         ])
-    }
-
-    fn endpoint(self) -> EndpointSettings {
-        EndpointSettings {
-            url: self.url.map(|url| url.as_slice().to_vec()).unwrap_or_default(),
-            ca: self.ca,
-            ca_sha256: self.ca_sha256,
-            certificate_sha256: self.certificate_sha256,
-            client_cert: self.client_cert,
-            client_key: self.client_key,
-            proxy: self.proxy,
-            user: self.user,
-            password_file: self.password_file,
-            token_file: self.token_file,
-            api_key_file: self.api_key_file,
-        }
     }
 
     fn zone(&self) -> Result<Option<TimeZone>, String> {
