@@ -230,7 +230,7 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     let find = |kind| tried.iter().find(|attempt| attempt.kind() == kind);
     let host = |attempt: &Attempt| host_of(&attempt.node).unwrap_or_else(|_invalid| attempt.node.clone());
     let has_web_port = |attempt: &&Attempt| matches!(port_of(&attempt.node), Ok(80 | 443));
-    let hint = if let Some(attempt) = tried.iter().find(|attempt| is_peer_port(attempt)) {
+    let hint = if let Some(attempt) = tried.iter().find(|attempt| attempt.is_peer_port()) {
         format!("{} is the port for traffic between nodes: use the API port, which is 8089 by default", attempt.node)
     } else if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
         let host = host(attempt);
@@ -261,13 +261,6 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
         return (Some(Cause::Unreachable), hint.to_owned());
     };
     (None, hint)
-}
-
-/// Returns true if the server presented a node's peer certificate, whose only name is `node-ID.CLUSTER.quartermaster`.
-fn is_peer_port(attempt: &Attempt) -> bool {
-    let Some((_, names)) = attempt.why.split_once("only valid for ") else { return false };
-    let names: Vec<&str> = names.split('"').collect();
-    matches!(names[..], ["DnsName(", name, ")"] if name.starts_with("node-") && name.ends_with(".quartermaster"))
 }
 
 impl From<IdentityError> for Failure {
@@ -325,7 +318,7 @@ mod tests {
         let name = "invalid peer certificate: certificate not valid for name \"n9.example\"; certificate is only valid \
                     for DnsName(\"n1.example\")";
         assert!(hint(name).contains("--host n9.example"));
-        assert!(hint(&name.replace("n1.example", "node-1.7f4c.quartermaster")).contains("use the API port"));
+        assert!(hint("the server presented a node's peer certificate").contains("use the API port"));
         assert!(
             hint("invalid peer certificate: certificate expired: verification time 1 (UNIX)").contains("has expired")
         );

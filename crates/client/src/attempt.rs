@@ -40,12 +40,16 @@ pub enum AttemptKind {
     ConnectionClosed,
 }
 
+/// The label of a name mismatch that comes from connecting to the port for traffic between nodes.
+const PEER_PORT: &str = "the server presented a node's peer certificate";
+
 /// The label of each kind. The first label that matches is used.
-const LABELS: [(AttemptKind, &str); 7] = [
+const LABELS: [(AttemptKind, &str); 8] = [
     (AttemptKind::ConnectionClosed, "the server closed the connection"),
     (AttemptKind::ConnectionRefused, "connection refused"),
     (AttemptKind::NotTls, "the server does not use TLS"),
     (AttemptKind::CertificateNameMismatch, "invalid peer certificate: certificate not valid for name"),
+    (AttemptKind::CertificateNameMismatch, PEER_PORT),
     (AttemptKind::CertificateExpired, "invalid peer certificate: certificate expired"),
     (AttemptKind::CertificateNotYetValid, "invalid peer certificate: certificate not valid yet"),
     (AttemptKind::CertificateUntrusted, "invalid peer certificate"),
@@ -56,6 +60,13 @@ impl Attempt {
     #[must_use]
     pub fn kind(&self) -> AttemptKind {
         LABELS.iter().find(|(_, label)| self.why.starts_with(label)).map_or(AttemptKind::Other, |(kind, _)| *kind)
+    }
+
+    /// Returns true if the address is a node's port for traffic between nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_peer_port(&self) -> bool {
+        self.why.starts_with(PEER_PORT)
     }
 }
 
@@ -98,9 +109,18 @@ fn is_closed(error: &(dyn Error + 'static)) -> bool {
         || error.get_ref().is_some_and(|inner| is_closed(inner))
 }
 
+/// Returns true if the error is about a node's peer certificate, whose only name is `node-ID.CLUSTER.quartermaster`.
+fn is_peer_certificate(error: &(dyn Error + 'static)) -> bool {
+    let Some(rustls::Error::InvalidCertificate(problem)) = find_cause(error) else { return false };
+    let CertificateError::NotValidForNameContext { presented, .. } = problem else { return false };
+    let [name] = presented.as_slice() else { return false };
+
+    // rustls lists each name with its type, as in `DnsName("n1.example")`.
+    name.split('"').any(|part| part.starts_with("node-") && part.ends_with(".quartermaster"))
+}
+
 /// Returns the first error of type `E` in the chain of causes.
-#[must_use]
-pub fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a E> {
+pub(crate) fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a E> {
     let next = |error: &&'a (dyn Error + 'static)| match (*error).downcast_ref::<io::Error>() {
         // `io::Error::source` skips the error that it wraps, which is where TLS errors are.
         Some(error) => error.get_ref().map(|inner| inner as &(dyn Error + 'static)),
@@ -110,16 +130,11 @@ pub fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> O
 }
 
 /// Describes a failed connection or transfer by its root cause, without the URL and the wrapping errors.
-#[must_use]
-pub fn cause(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return if error.is_connect() { "timed out while connecting" } else { "timed out waiting for a response" }
-            .to_owned();
+pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
+    if is_peer_certificate(error) {
+        return PEER_PORT.to_owned();
     }
-    describe(error)
-}
 
-fn describe(error: &(dyn Error + 'static)) -> String {
     let text = std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error).to_string();
     // The operating system's error number does not help people.
     let mut chars = text.split(" (os error").next().unwrap_or(&text).chars();
@@ -134,6 +149,19 @@ fn describe(error: &(dyn Error + 'static)) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn peer_port_is_recognized_by_the_name_in_its_certificate() {
+        for (name, is_peer_port) in [("node-1.7f4c.quartermaster", true), ("node-1.example", false)] {
+            let error = rustls::Error::from(CertificateError::NotValidForNameContext {
+                expected: "n9.example".try_into().unwrap(),
+                presented: vec![format!("DnsName({name:?})")],
+            });
+            let attempt = Attempt { node: String::new(), why: describe(&error) };
+            assert_eq!(attempt.kind(), AttemptKind::CertificateNameMismatch);
+            assert_eq!(attempt.is_peer_port(), is_peer_port);
+        }
+    }
 
     #[test]
     fn kind_follows_the_type_of_the_cause() {

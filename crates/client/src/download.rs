@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
-use super::attempt::cause;
+use super::http::HttpError;
 use super::{Client, ClientError, Request};
 
 /// Maximum wait for the next chunk. It is generous because the node may be reading from a slow disk.
@@ -38,7 +38,7 @@ impl Download {
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         let why = match timeout(CHUNK_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(chunk)) => return Ok(chunk),
-            Ok(Err(error)) => format!("the download was interrupted: {}", cause(&error)),
+            Ok(Err(error)) => format!("the download was interrupted: {}", HttpError::from(error)),
             Err(_) => "the download timed out".to_owned(),
         };
         Err(ClientError::Strange { node: self.node.clone(), why })

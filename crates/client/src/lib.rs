@@ -73,6 +73,8 @@ mod cluster;
 mod connect_timeout;
 mod download;
 mod error;
+#[doc(hidden)]
+pub mod http;
 mod id_token;
 mod journal;
 mod names;
@@ -86,7 +88,6 @@ mod seat;
 mod send;
 mod server_name;
 mod statement;
-mod tls;
 mod usage;
 
 #[cfg(test)]
@@ -99,15 +100,13 @@ use std::time::Duration;
 
 pub use attempt::{Attempt, AttemptKind};
 #[doc(hidden)]
-pub use attempt::{cause as describe_failure, find_cause};
-#[doc(hidden)]
 pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
 pub use download::Download;
 pub use error::{ApiError, ClientError};
 pub use id_token::IdToken;
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
-pub use names::{AddressTurn, CachingResolver};
+pub use names::AddressTurn;
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
@@ -121,8 +120,6 @@ pub use seat::PLACE_EXPIRED;
 pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
-#[doc(hidden)]
-pub use tls::http_client;
 #[doc(hidden)]
 pub use usage::Delivery;
 pub use usage::{Acknowledged, Report, ReportResult, Row};
@@ -328,7 +325,7 @@ impl Client {
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: tls::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)?,
+            http: http::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)?,
             keeps_connections: simulation.keeps_connections,
             proxy: proxy.filter(|_| needs_tls),
             has_own_ca: config.ca_pem.is_some(),

@@ -3,12 +3,12 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::attempt::cause;
+use super::http::{HttpError, read_body};
 use super::{
     ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, AttemptKind, CONNECT_TIMEOUT, Client,
     ClientError, Credential, Reply, Request, UNREACHABLE_TIMEOUT, connect_timeout, display_url,
@@ -209,17 +209,7 @@ impl Client {
         let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
         let response = match timeout_at(attempt, connect_timeout::send(http, connect_by)).await {
             Ok(Ok(response)) => response,
-            Ok(Err(error)) if error.is_connect() && error.is_timeout() => {
-                return AttemptResult::ConnectTimedOut(cause(&error));
-            }
-            Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
-            Ok(Err(error)) if error.is_builder() => {
-                return AttemptResult::Final(Err(ClientError::Config(format!(
-                    "cannot send the request: {}",
-                    cause(&error)
-                ))));
-            }
-            Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
+            Ok(Err(error)) => return self.interpret_failure(node, &error.into()),
             Err(_) => return AttemptResult::Lost("timed out waiting for a response".to_owned()),
         };
         match proxy_turn {
@@ -243,13 +233,9 @@ impl Client {
             return AttemptResult::Final(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
         }
         let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
-        let body = match timeout_at(attempt, collect(response)).await {
-            Ok(Ok(Some(body))) => body,
-            Ok(Ok(None)) => {
-                let why = format!("larger than {ANSWER_BYTES} bytes");
-                return AttemptResult::Final(Err(ClientError::Strange { node: name, why }));
-            }
-            Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
+        let body = match timeout_at(attempt, read_body(response, ANSWER_BYTES)).await {
+            Ok(Ok(body)) => Bytes::from(body),
+            Ok(Err(error)) => return self.interpret_failure(node, &error),
             Err(_) => return AttemptResult::Lost("timed out while reading the response".to_owned()),
         };
         if (200..300).contains(&status) {
@@ -257,6 +243,22 @@ impl Client {
             return AttemptResult::Final(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
         }
         interpret_error(name, status, retry_after, unsure, &body)
+    }
+
+    /// Interprets an attempt that got no complete response.
+    fn interpret_failure(&self, node: usize, error: &HttpError) -> AttemptResult {
+        let why = error.to_string();
+        match error {
+            HttpError::NotConnected(_) => AttemptResult::NotConnected(why),
+            HttpError::ConnectTimedOut => AttemptResult::ConnectTimedOut(why),
+            HttpError::Interrupted(_) => AttemptResult::Lost(why),
+            HttpError::InvalidRequest(_) => {
+                AttemptResult::Final(Err(ClientError::Config(format!("cannot send the request: {why}"))))
+            }
+            HttpError::TooLarge(_) => {
+                AttemptResult::Final(Err(ClientError::Strange { node: display_url(&self.inner.nodes[node]), why }))
+            }
+        }
     }
 
     /// Returns the deadline of an attempt. A hanging node must leave time for the others, unless it is the last one in
@@ -388,18 +390,6 @@ fn interpret_error(
         return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };
     }
     AttemptResult::Final(Err(ClientError::Refused { node, status, error: Box::new(error), retry_after }))
-}
-
-/// Reads the whole body. Returns `None` if it is too large.
-async fn collect(mut response: reqwest::Response) -> Result<Option<Bytes>, reqwest::Error> {
-    let mut body = BytesMut::new();
-    while let Some(chunk) = response.chunk().await? {
-        if body.len() + chunk.len() > ANSWER_BYTES {
-            return Ok(None);
-        }
-        body.extend_from_slice(&chunk);
-    }
-    Ok(Some(body.freeze()))
 }
 
 /// Returns the member URLs in a response. Version 0.1 sends none.

@@ -1,21 +1,17 @@
 //! Explains why a connection failed, and which setting fixes it.
 
-use std::error::Error;
-
-use quartermaster_client::find_cause;
+use quartermaster_client::http::HttpError;
 use reqwest::Url;
 use rustls::{AlertDescription as Alert, CertificateError};
 
 use crate::config::endpoint::{Transport, Trust};
 
-pub(super) fn describe(error: &reqwest::Error, transport: &Transport, url: &Url) -> String {
+pub(super) fn describe(error: &HttpError, transport: &Transport, url: &Url) -> String {
     // In TLS 1.3, a server rejects a client certificate after the handshake, and its alert can get lost.
-    let is_cut_off = url.scheme() == "https" && !error.is_connect();
-    let error: &(dyn Error + 'static) = error;
-    // The outer errors only say that a request has failed.
-    let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
+    let is_cut_off = url.scheme() == "https" && matches!(error, HttpError::Interrupted(_));
+    let cause = error.to_string();
     let has_identity = transport.identity.is_some();
-    match find_cause(error) {
+    match error.tls_error() {
         Some(rustls::Error::General(why)) => why.clone(),
         Some(rustls::Error::InvalidCertificate(problem)) => certificate(problem, &cause, &transport.trust),
         Some(rustls::Error::AlertReceived(Alert::ProtocolVersion) | rustls::Error::PeerIncompatible(_)) => {

@@ -6,7 +6,8 @@ mod tls;
 
 use std::collections::BTreeMap;
 
-use quartermaster_client::{AddressTurn, CachingResolver};
+use quartermaster_client::AddressTurn;
+use quartermaster_client::http::{self, HttpError};
 use quartermaster_types::api::SourceProblem as Problem;
 use reqwest::header::{ACCEPT, AUTHORIZATION, LOCATION};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
@@ -53,17 +54,9 @@ impl Clients {
 }
 
 fn client(transport: &Transport) -> Result<reqwest::Client, String> {
-    let mut builder = reqwest::Client::builder()
-        .tls_backend_preconfigured(tls::config(transport)?)
-        .dns_resolver(CachingResolver)
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
-        // A thousand idle connections would take all descriptors.
-        .pool_max_idle_per_host(0)
-        .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")));
-    if let Some(proxy) = &transport.proxy {
-        builder = builder.proxy(proxy.to_reqwest().map_err(|error| error.to_string())?);
-    }
+    let builder = http::builder(transport.proxy.as_ref()).map_err(|error| error.to_string())?;
+    // A thousand idle connections would take all descriptors.
+    let builder = builder.pool_max_idle_per_host(0).tls_backend_preconfigured(tls::config(transport)?);
     builder.build().map_err(|error| format!("cannot create an HTTP client: {error}"))
 }
 
@@ -87,7 +80,7 @@ impl Endpoint {
         for redirects in 0..=MAX_REDIRECTS {
             let request = self.authorized(self.client.get(url.clone()).header(ACCEPT, accept))?;
             let turn = AddressTurn::begin(&url);
-            let response = request.send().await.map_err(|error| {
+            let response = request.send().await.map_err(HttpError::from).map_err(|error| {
                 let after =
                     if redirects == 0 { String::new() } else { format!("after a redirect to {}: ", origin(&url)) };
                 Failed::new(Problem::Unreachable, after + &diagnosis::describe(&error, &self.config.transport, &url))
@@ -155,15 +148,9 @@ fn refused(status: StatusCode) -> Failed {
 }
 
 /// Reads the body of a response.
-pub(crate) async fn body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, Failed> {
-    let mut body = Vec::new();
-    while let Some(chunk) =
-        response.chunk().await.map_err(|_cause| Failed::new(Problem::Unreadable, "the response is truncated"))?
-    {
-        if body.len() + chunk.len() > max_bytes {
-            return Err(Failed::new(Problem::TooLarge, format!("the response exceeds {max_bytes} bytes")));
-        }
-        body.extend_from_slice(&chunk);
-    }
-    Ok(body)
+pub(crate) async fn body(response: Response, max_bytes: usize) -> Result<Vec<u8>, Failed> {
+    http::read_body(response, max_bytes).await.map_err(|error| match error {
+        HttpError::TooLarge(_) => Failed::new(Problem::TooLarge, error.to_string()),
+        _ => Failed::new(Problem::Unreadable, "the response is truncated"),
+    })
 }

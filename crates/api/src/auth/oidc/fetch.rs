@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyper::header::ACCEPT;
-use quartermaster_client::{Proxy, describe_failure, http_client};
+use quartermaster_client::Proxy;
+use quartermaster_client::http::{self, HttpError};
 use quartermaster_core::domain::name::{Hash, sha256};
 use quartermaster_types::text;
 use reqwest::{Client, RequestBuilder};
@@ -99,7 +100,7 @@ async fn client(settings: &ProviderSettings) -> Result<Client, String> {
         None => None,
     };
     let proxy = settings.proxy.as_deref().map(Proxy::new).transpose().map_err(|error| error.to_string())?;
-    blocking(move || http_client(ca.as_deref().map(str::as_bytes), false, proxy.as_ref())).await
+    blocking(move || http::client(ca.as_deref().map(str::as_bytes), proxy.as_ref())).await
 }
 
 async fn discover(http: &Client, settings: &ProviderSettings) -> Result<Metadata, String> {
@@ -128,15 +129,10 @@ async fn discover(http: &Client, settings: &ProviderSettings) -> Result<Metadata
 /// Sends a request, and parses a successful response.
 pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Failed> {
     let request = request.header(ACCEPT, "application/json, application/jwk-set+json").timeout(TIMEOUT);
-    let mut response = request.send().await.map_err(|error| describe_failure(&error))?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(|error| describe_failure(&error))? {
-        body.extend_from_slice(&chunk);
-        if body.len() > MAX_BYTES {
-            return Err(format!("the response exceeds {MAX_BYTES} bytes").into());
-        }
-    }
-    if response.status().is_success() {
+    let response = request.send().await.map_err(|error| HttpError::from(error).to_string())?;
+    let status = response.status();
+    let body = http::read_body(response, MAX_BYTES).await.map_err(|error| error.to_string())?;
+    if status.is_success() {
         // The parser's message could quote a token.
         return serde_json::from_slice(&body)
             .map_err(|_quotes| "the response is not the expected JSON".to_owned().into());
@@ -145,10 +141,10 @@ pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result
     let code = body["error"].as_str().unwrap_or_default().to_owned();
     let detail = if code.is_empty() { String::new() } else { format!(", error {}", quoted(&code)) };
     Err(Failed {
-        cause: format!("HTTP status {}{detail}", response.status()),
+        cause: format!("HTTP status {status}{detail}"),
         code,
         description: body["error_description"].as_str().unwrap_or_default().to_owned(),
-        is_unauthorized: response.status() == hyper::StatusCode::UNAUTHORIZED,
+        is_unauthorized: status == hyper::StatusCode::UNAUTHORIZED,
     })
 }
 

@@ -1,13 +1,14 @@
 //! The few requests to the Kubernetes API that a rollout needs. Errors are messages for the log.
 
-use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
+use quartermaster_client::http::{self, HttpError, read_body};
 use quartermaster_types::api::Timestamp;
 use quartermaster_types::text;
 use reqwest::header::CONTENT_TYPE;
+use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -22,6 +23,8 @@ const CONTAINER: &str = "quartermaster";
 const METRICS_PORT: u16 = 8091;
 /// Timeout for one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum size of a response, chosen to fit into the memory that the chart gives to the rollout.
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 pub(super) struct Kubernetes {
     http: Client,
@@ -39,11 +42,11 @@ impl Kubernetes {
         })?;
         let namespace = account_file("namespace").map_err(Failure::usage)?;
         let ca = account_file("ca.crt").map_err(Failure::usage)?;
-        // This only fails if a provider is already installed.
-        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
+
+        let builder = http::builder(None)?.redirect(Policy::default()).timeout(TIMEOUT);
         let http = Certificate::from_pem_bundle(ca.as_bytes())
-            .and_then(|roots| Client::builder().tls_certs_only(roots).no_proxy().timeout(TIMEOUT).build())
-            .map_err(|error| Failure::usage(format!("cannot create the TLS client: {}", describe(&error))))?;
+            .and_then(|roots| builder.tls_certs_only(roots).build())
+            .map_err(|error| Failure::usage(format!("cannot create the TLS client: {}", HttpError::from(error))))?;
         Ok(Kubernetes { http, server: server.into(), namespace })
     }
 
@@ -108,7 +111,8 @@ impl Kubernetes {
     /// network policy.
     pub(super) async fn voters(&self, pod: &Pod) -> Option<u64> {
         let url = format!("http://{}/metrics", SocketAddr::new(pod.address?, METRICS_PORT));
-        let metrics = self.http.get(url).send().await.ok()?.text().await.ok()?;
+        let response = self.http.get(url).send().await.ok()?;
+        let metrics = String::from_utf8(read_body(response, MAX_RESPONSE_BYTES).await.ok()?).ok()?;
         metrics.lines().find_map(|line| line.strip_prefix("quartermaster_raft_voters")?.strip_prefix(' ')?.parse().ok())
     }
 
@@ -129,13 +133,15 @@ impl Kubernetes {
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, kind).body(body.to_string());
         }
-        let failed = |error: reqwest::Error| format!("cannot reach the API server: {}", describe(&error));
-        let response = request.send().await.map_err(failed)?;
+        let failed = |error: HttpError| format!("request to the API server failed: {error}");
+        let response = request.send().await.map_err(|error| failed(error.into()))?;
         let status = response.status();
         if status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        let body: Value = response.json().await.map_err(failed)?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
+        let body: Value = serde_json::from_slice(&body)
+            .map_err(|error| format!("the API server responded with {status} and invalid JSON: {error}"))?;
         if !status.is_success() {
             return Err(format!("the API server responded with {status}: {}", string(&body["message"])));
         }
@@ -178,10 +184,4 @@ fn account_file(name: &str) -> Result<String, String> {
     let path = Path::new(ACCOUNT).join(name);
     let content = text::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Ok(content.trim().to_owned())
-}
-
-/// Returns an error with its causes.
-fn describe(error: &(dyn Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

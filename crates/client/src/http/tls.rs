@@ -1,4 +1,4 @@
-//! The client's connection pool and its trusted certificates.
+//! Clients that trust either a CA file or the system's certificates.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use quartermaster_types::text;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 
-use super::connect_timeout::Connector;
-use super::server_name::FixedName;
-use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy, Simulation};
+use crate::connect_timeout::Connector;
+use crate::server_name::FixedName;
+use crate::{CONNECT_TIMEOUT, ClientError, Proxy, Simulation};
 
 /// How long an unused connection is kept. The next report or heartbeat comes after the node would have closed it anyway.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -19,15 +19,11 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 ///
 /// # Errors
 /// Fails if the certificates or the proxy are invalid.
-pub fn http_client(
-    ca_pem: Option<&[u8]>,
-    needs_tls: bool,
-    proxy: Option<&Proxy>,
-) -> Result<reqwest::Client, ClientError> {
-    build(|| reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT), ca_pem, None, needs_tls, proxy)
+pub fn client(ca_pem: Option<&[u8]>, proxy: Option<&Proxy>) -> Result<reqwest::Client, ClientError> {
+    build(|| Ok(super::builder(proxy)?.connect_timeout(CONNECT_TIMEOUT)), ca_pem, None, false)
 }
 
-/// Like [`http_client`], but each request sets its own timeout for connecting.
+/// Like [`client`], but each request sets its own timeout for connecting.
 pub(crate) fn node_client(
     ca_pem: Option<&[u8]>,
     server_name: Option<&str>,
@@ -36,45 +32,27 @@ pub(crate) fn node_client(
     simulation: Simulation,
 ) -> Result<reqwest::Client, ClientError> {
     let new_builder = || {
-        let builder = reqwest::Client::builder()
-            .connector_layer(tower_layer::layer_fn(Connector))
-            .local_address(simulation.address);
-        if simulation.keeps_connections { builder } else { builder.pool_idle_timeout(IDLE_TIMEOUT) }
+        let builder =
+            super::builder(proxy)?.connector_layer(tower_layer::layer_fn(Connector)).local_address(simulation.address);
+        Ok(if simulation.keeps_connections { builder } else { builder.pool_idle_timeout(IDLE_TIMEOUT) })
     };
-    build(new_builder, ca_pem, server_name, needs_tls, proxy)
+    build(new_builder, ca_pem, server_name, needs_tls)
 }
 
 fn build(
-    new_builder: impl Fn() -> reqwest::ClientBuilder,
+    builder: impl Fn() -> Result<reqwest::ClientBuilder, ClientError>,
     ca_pem: Option<&[u8]>,
     server_name: Option<&str>,
     needs_tls: bool,
-    proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, ClientError> {
-    // The provider is global. Installing it only fails if another thread was faster, which is harmless.
-    if rustls::crypto::CryptoProvider::get_default().is_none() {
-        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
-    }
-    let proxy = proxy.map(Proxy::to_reqwest).transpose()?;
-    let builder = || {
-        let builder = new_builder()
-            .dns_resolver(CachingResolver)
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .tcp_nodelay(true)
-            .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")));
-        match &proxy {
-            Some(proxy) => builder.proxy(proxy.clone()),
-            None => builder,
-        }
-    };
     let built = if ca_pem.is_some() || (needs_tls && server_name.is_some()) {
-        builder().tls_backend_preconfigured(config(ca_pem, server_name)?).build()
+        builder()?.tls_backend_preconfigured(config(ca_pem, server_name)?).build()
     } else if needs_tls {
-        return builder().build().map_err(no_system_roots);
+        return builder()?.build().map_err(no_system_roots);
     } else {
         // A machine without any CA certificates can still use plain HTTP.
-        builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build())
+        let plain = builder()?.tls_certs_only([]);
+        builder()?.build().or_else(|_no_certificates| plain.build())
     };
     built.map_err(cannot_create)
 }
