@@ -105,7 +105,8 @@ class Cluster(Generic[M]):
         member = self.new_member()
         ticket = self.home / f"{member.name}.ticket"
         self.command("cluster", "ticket", *self.operator_flags, "--out", ticket)
-        run(self.binary, "cluster", "join", *member.setup_flags(), "--ticket", ticket, clock=self.clock)
+        transport = ["--plain-peers"] if "--plain-peers" in self.flags else []
+        run(self.binary, "cluster", "join", *member.setup_flags(), *transport, "--ticket", ticket, clock=self.clock)
         member.start(seconds)
         return member
 
