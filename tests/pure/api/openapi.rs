@@ -87,9 +87,15 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
     }
     let answer = if named.is_null() { &operation["responses"]["default"] } else { named };
     let text = response.split_once("\n\n").map_or("", |(_, text)| text);
-    if let (Ok(value), Some(schema)) =
+    if let (Ok(mut value), Some(schema)) =
         (serde_json::from_str::<Value>(text), answer["content"]["application/json"].get("schema"))
     {
+        // This parameter adds the fields of another schema to the response of any write.
+        if target.contains("changes=true") && status.starts_with('2') {
+            let fields = value.as_object_mut().expect("is an object");
+            let changes = json!({"changes": fields.remove("changes"), "more_changes": fields.remove("more_changes")});
+            complain("changes", wrong(document, &json!({"$ref": "#/components/schemas/DryRunChanges"}), &changes));
+        }
         complain("answer", wrong(document, schema, &value));
     }
 }
