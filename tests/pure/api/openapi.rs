@@ -90,8 +90,9 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
     if let (Ok(mut value), Some(schema)) =
         (serde_json::from_str::<Value>(text), answer["content"]["application/json"].get("schema"))
     {
-        // This parameter adds the fields of another schema to the response of any write.
-        if target.contains("changes=true") && status.starts_with('2') {
+        // This parameter adds the fields of another schema to the response of any write. A write that normally has no
+        // body lists that schema itself.
+        if target.contains("changes=true") && status.starts_with('2') && schema.get("anyOf").is_none() {
             let fields = value.as_object_mut().expect("is an object");
             let changes = json!({"changes": fields.remove("changes"), "more_changes": fields.remove("more_changes")});
             complain("changes", wrong(document, &json!({"$ref": "#/components/schemas/DryRunChanges"}), &changes));
