@@ -92,6 +92,9 @@ def check_content(usr: Path, work: Path) -> None:
         output("systemd-analyze", "verify", "--man=no", work / unit.name)
     for page in (usr / "share/doc/quartermaster").rglob("*.md"):
         for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text(encoding="utf-8")):
+            # The tour tells its readers that packages have no source code. tidy checks these links in the repository.
+            if page.name == "tour.md" and link.startswith("../crates/"):
+                continue
             expect((page.parent / link).exists(), f"{link} is installed, because {page.name} links to it")
 
 
