@@ -120,7 +120,8 @@ fn is_peer_certificate(error: &(dyn Error + 'static)) -> bool {
 }
 
 /// Returns the first error of type `E` in the chain of causes.
-pub(crate) fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a E> {
+#[must_use]
+pub fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a E> {
     let next = |error: &&'a (dyn Error + 'static)| match (*error).downcast_ref::<io::Error>() {
         // `io::Error::source` skips the error that it wraps, which is where TLS errors are.
         Some(error) => error.get_ref().map(|inner| inner as &(dyn Error + 'static)),
@@ -130,7 +131,15 @@ pub(crate) fn find_cause<'a, E: Error + 'static>(error: &'a (dyn Error + 'static
 }
 
 /// Describes a failed connection or transfer by its root cause, without the URL and the wrapping errors.
-pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
+#[must_use]
+pub fn describe_failure(error: &reqwest::Error) -> String {
+    if !error.is_timeout() {
+        return describe(error);
+    }
+    if error.is_connect() { "timed out while connecting" } else { "timed out waiting for a response" }.to_owned()
+}
+
+fn describe(error: &(dyn Error + 'static)) -> String {
     if is_peer_certificate(error) {
         return PEER_PORT.to_owned();
     }

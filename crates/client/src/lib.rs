@@ -100,13 +100,17 @@ use std::time::Duration;
 
 pub use attempt::{Attempt, AttemptKind};
 #[doc(hidden)]
+pub use attempt::{describe_failure, find_cause};
+#[doc(hidden)]
 pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
 pub use download::Download;
 pub use error::{ApiError, ClientError};
+#[doc(hidden)]
+pub use http::client as http_client;
 pub use id_token::IdToken;
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
-pub use names::AddressTurn;
+pub use names::{AddressTurn, CachingResolver};
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};

@@ -13,7 +13,7 @@ use super::{Client, Proxy};
 
 /// Makes reqwest use this process's resolver, which falls back to the last known addresses of a name.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct CachingResolver;
+pub struct CachingResolver;
 
 impl Resolve for CachingResolver {
     fn resolve(&self, name: Name) -> Resolving {

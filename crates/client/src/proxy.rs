@@ -37,7 +37,12 @@ impl Proxy {
         &self.0
     }
 
-    pub(crate) fn to_reqwest(&self) -> Result<reqwest::Proxy, ClientError> {
+    /// Returns the proxy in the form that reqwest takes.
+    ///
+    /// # Errors
+    /// Fails if reqwest rejects the URL.
+    #[doc(hidden)]
+    pub fn to_reqwest(&self) -> Result<reqwest::Proxy, ClientError> {
         let proxy = reqwest::Proxy::https(self.0.clone());
         let proxy = proxy.map_err(|error| ClientError::Config(format!("invalid proxy: {}", error.without_url())))?;
         Ok(proxy.no_proxy(reqwest::NoProxy::from_env()))

@@ -83,10 +83,14 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
-        let show = self.on_changes.filter(|_| !request.is_read());
-        let reply = self.deliver(request.maybe("changes", show.map(|_| true))).await?.reply;
-        show.inspect(|show| show(&reply));
-        Ok(reply)
+        if let Some(show_changes) = self.on_changes
+            && !request.is_read()
+        {
+            let reply = self.deliver(request.query("changes", true)).await?.reply;
+            show_changes(&reply);
+            return Ok(reply);
+        }
+        Ok(self.deliver(request).await?.reply)
     }
 
     /// Like [`Client::send`], but also returns details about the attempts.
@@ -100,40 +104,38 @@ impl Client {
     /// Like [`Client::deliver`], but never signs in.
     pub(crate) async fn deliver_as_is(&self, request: Request) -> Result<Delivered, ClientError> {
         let mut request = self.dated(request)?;
+        // All attempts carry the same idempotency key, which makes it safe to repeat a write on another node.
         request.ensure_key();
         if self.dry_run {
             request = request.preview();
         }
+
         let begin = Instant::now();
         let deadline = begin + self.inner.timeout + request.long_poll;
         // A node may take a long time to prepare a download, but that extra time is not spent on retries.
         let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
+
         let mut tries = Tries::default();
         let mut is_slow = vec![false; self.inner.nodes.len()];
         let mut pause = MIN_BACKOFF;
         loop {
             tries.retry_after = None;
-            let (mut outdated, mut may_serve, mut is_resolving) = (false, false, false);
+            let mut outdated = false;
+            let mut may_serve = false;
+            let mut is_resolving = false;
+
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let extra =
                     if is_slow[node] { self.extra_connect_time(begin, &tries, is_last) } else { Duration::ZERO };
                 let until = || deadline.min(self.attempt_deadline(&request, deadline, is_last) + extra);
-                let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
-                    Ok(()) => self.try_addresses(node, &request, CONNECT_TIMEOUT + extra, until()).await,
-                    Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
-                    Err(error) => AttemptResult::NotConnected(error.to_string()),
-                };
-                if let (AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why), Some(proxy)) =
-                    (&mut outcome, &self.inner.proxy)
-                {
-                    *why = format!("{why} (with proxy {proxy})");
-                }
+                let outcome = self.resolve_and_try(node, &request, CONNECT_TIMEOUT + extra, until).await;
                 if let AttemptResult::Final(result) = outcome {
                     self.prefer(node);
                     let repeated = tries.maybe_done;
                     return result.map(|delivered| Delivered { repeated, ..delivered });
                 }
+
                 is_slow[node] = matches!(outcome, AttemptResult::ConnectTimedOut(_));
                 outdated |= matches!(outcome, AttemptResult::Outdated);
                 is_resolving |= matches!(outcome, AttemptResult::Resolving(_));
@@ -151,6 +153,7 @@ impl Client {
                 return Err(ClientError::NotServed { tried: tries.last, retry_after: Some(OVERLOAD_PAUSE) });
             }
 
+            // If no node even accepts a connection, the address is probably wrong, so fail before the timeout.
             let patience =
                 if is_overloaded || is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
             let patience = self.inner.unreachable_patience.unwrap_or(patience);
@@ -158,6 +161,7 @@ impl Client {
             if (outdated && !may_serve) || is_unreachable {
                 return Err(tries.give_up(&request));
             }
+
             let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
             if Instant::now() + wait + MIN_TIME_LEFT >= last_round {
                 return Err(tries.give_up(&request));
@@ -174,6 +178,29 @@ impl Client {
         let wanted = if tries.connected { elapsed / 2 } else { elapsed * 4 };
         let left = self.inner.timeout.saturating_sub(elapsed);
         wanted.min(if is_last { left } else { left / 2 }).saturating_sub(CONNECT_TIMEOUT)
+    }
+
+    /// Resolves a node's name and makes an attempt. Each of the two steps gets its own deadline from `until`.
+    async fn resolve_and_try(
+        &self,
+        node: usize,
+        request: &Request,
+        to_connect: Duration,
+        until: impl Fn() -> Instant,
+    ) -> AttemptResult {
+        let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
+            Ok(()) => self.try_addresses(node, request, to_connect, until()).await,
+            Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
+            Err(error) => AttemptResult::NotConnected(error.to_string()),
+        };
+
+        // The connection that failed may have been the one to the proxy.
+        if let Some(proxy) = &self.inner.proxy
+            && let AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why) = &mut outcome
+        {
+            *why = format!("{why} (with proxy {proxy})");
+        }
+        outcome
     }
 
     /// Makes an attempt at one node. Up to two of its addresses share the time for connecting, and any others get their
@@ -205,6 +232,7 @@ impl Client {
         if let Some((_, body)) = &request.body {
             http = http.body(body.clone());
         }
+
         let turn = AddressTurn::begin(&self.inner.nodes[node]);
         let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
         let response = match timeout_at(attempt, connect_timeout::send(http, connect_by)).await {
@@ -214,25 +242,47 @@ impl Client {
         };
         match proxy_turn {
             // Because of `NO_PROXY`, the address that has responded may belong to either host.
-            Some(proxy_turn) => [turn, proxy_turn].into_iter().for_each(AddressTurn::succeed),
+            Some(proxy_turn) => {
+                turn.succeed();
+                proxy_turn.succeed();
+            }
             None => turn.confirm(&response),
         }
 
+        self.read_response(node, request, response, attempt).await
+    }
+
+    async fn read_response(
+        &self,
+        node: usize,
+        request: &Request,
+        response: reqwest::Response,
+        attempt: Instant,
+    ) -> AttemptResult {
         let name = display_url(&self.inner.nodes[node]);
-        let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));
-        let (nodes, cluster) = (node_urls(response.headers()), AnsweringCluster::read(response.headers()));
-        if let Some(why) = request.left.as_ref().zip(cluster.as_ref()).and_then(|(left, by)| left.refuse(by, &name)) {
+        let status = response.status().as_u16();
+        let retry_after = retry_after(response.headers());
+        let nodes = node_urls(response.headers());
+        let cluster = AnsweringCluster::read(response.headers());
+
+        if let Some(left) = &request.left
+            && let Some(cluster) = &cluster
+            && let Some(why) = left.refuse(cluster, &name)
+        {
             // The node may have counted the reports, and its cluster may itself be restored one day.
             return AttemptResult::Unserved { why, unknown: true, retry_after: None };
         }
         if !self.is_of_asked_moment(request, &response) {
             return AttemptResult::Outdated;
         }
+
         if request.is_download && response.status().is_success() {
-            let (reply, unread) = (Reply { node: name, status, body: Bytes::new() }, Some(Box::new(response)));
+            let reply = Reply { node: name, status, body: Bytes::new() };
+            let unread = Some(Box::new(response));
             return AttemptResult::Final(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
         }
-        let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
+
+        let write_unknown = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
         let body = match timeout_at(attempt, read_body(response, ANSWER_BYTES)).await {
             Ok(Ok(body)) => Bytes::from(body),
             Ok(Err(error)) => return self.interpret_failure(node, &error),
@@ -242,7 +292,7 @@ impl Client {
             let reply = Reply { node: name, status, body };
             return AttemptResult::Final(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
         }
-        interpret_error(name, status, retry_after, unsure, &body)
+        interpret_error(name, status, retry_after, write_unknown, &body)
     }
 
     /// Interprets an attempt that got no complete response.
@@ -250,7 +300,7 @@ impl Client {
         let why = error.to_string();
         match error {
             HttpError::NotConnected(_) => AttemptResult::NotConnected(why),
-            HttpError::ConnectTimedOut => AttemptResult::ConnectTimedOut(why),
+            HttpError::ConnectTimedOut(_) => AttemptResult::ConnectTimedOut(why),
             HttpError::Interrupted(_) => AttemptResult::Lost(why),
             HttpError::InvalidRequest(_) => {
                 AttemptResult::Final(Err(ClientError::Config(format!("cannot send the request: {why}"))))
@@ -293,6 +343,7 @@ impl Client {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
+
         if let Some(value) = request.key.as_deref().and_then(|key| HeaderValue::from_str(key).ok()) {
             headers.insert("idempotency-key", value);
         }
@@ -301,7 +352,10 @@ impl Client {
             // write unconditional.
             headers.insert(name, HeaderValue::from_str(value).unwrap_or(HeaderValue::from_static("")));
         }
-        if let Some(reason) = self.reason.as_ref().filter(|_| !request.is_read()) {
+
+        if let Some(reason) = &self.reason
+            && !request.is_read()
+        {
             headers.insert("quartermaster-reason", reason.clone());
         }
         if let Some(end) = request.job_end {
@@ -310,6 +364,7 @@ impl Client {
         if request.asks_for_nodes {
             headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
         }
+
         if let Some((content_type, _)) = request.body {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         }
@@ -344,6 +399,7 @@ impl Tries {
                 why
             }
         };
+
         self.last.retain(|attempt| attempt.node != node);
         self.last.push(Attempt { node, why });
     }
@@ -385,6 +441,8 @@ fn interpret_error(
             ApiError { message: plain_message(body).unwrap_or_default().to_owned(), ..ApiError::default() }
         }
     };
+
+    // Another node may be able to serve the request. After a gateway timeout, this one may have applied it.
     if matches!(status, 502..=504) {
         let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
         return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };

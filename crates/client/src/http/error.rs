@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::attempt::{describe, find_cause};
+use crate::attempt::{describe_failure, find_cause};
 
 /// A request that got no complete response. `Display` shows the root cause without the URL, which may contain a secret.
 #[derive(Debug)]
@@ -12,7 +12,7 @@ pub enum HttpError {
     /// Connecting or the TLS handshake failed, so nothing was sent.
     NotConnected(reqwest::Error),
     /// Connecting timed out, so nothing was sent.
-    ConnectTimedOut,
+    ConnectTimedOut(reqwest::Error),
     /// The request may have been sent, but the connection broke or timed out.
     Interrupted(reqwest::Error),
     /// The response's body exceeds this number of bytes.
@@ -33,7 +33,7 @@ impl HttpError {
 impl From<reqwest::Error> for HttpError {
     fn from(error: reqwest::Error) -> HttpError {
         match error.without_url() {
-            error if error.is_connect() && error.is_timeout() => Self::ConnectTimedOut,
+            error if error.is_connect() && error.is_timeout() => Self::ConnectTimedOut(error),
             error if error.is_connect() => Self::NotConnected(error),
             error if error.is_builder() => Self::InvalidRequest(error),
             error => Self::Interrupted(error),
@@ -45,11 +45,10 @@ impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLarge(max_bytes) => write!(f, "the response exceeds {max_bytes} bytes"),
-            Self::ConnectTimedOut => f.write_str("timed out while connecting"),
-            Self::Interrupted(error) if error.is_timeout() => f.write_str("timed out waiting for a response"),
-            Self::InvalidRequest(error) | Self::NotConnected(error) | Self::Interrupted(error) => {
-                f.write_str(&describe(error))
-            }
+            Self::InvalidRequest(error)
+            | Self::NotConnected(error)
+            | Self::ConnectTimedOut(error)
+            | Self::Interrupted(error) => f.write_str(&describe_failure(error)),
         }
     }
 }

@@ -19,8 +19,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 ///
 /// # Errors
 /// Fails if the certificates or the proxy are invalid.
-pub fn client(ca_pem: Option<&[u8]>, proxy: Option<&Proxy>) -> Result<reqwest::Client, ClientError> {
-    build(|| Ok(super::builder(proxy)?.connect_timeout(CONNECT_TIMEOUT)), ca_pem, None, false)
+pub fn client(ca_pem: Option<&[u8]>, needs_tls: bool, proxy: Option<&Proxy>) -> Result<reqwest::Client, ClientError> {
+    build(|| Ok(super::builder(proxy)?.connect_timeout(CONNECT_TIMEOUT)), ca_pem, None, needs_tls)
 }
 
 /// Like [`client`], but each request sets its own timeout for connecting.

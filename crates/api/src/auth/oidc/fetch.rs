@@ -100,7 +100,7 @@ async fn client(settings: &ProviderSettings) -> Result<Client, String> {
         None => None,
     };
     let proxy = settings.proxy.as_deref().map(Proxy::new).transpose().map_err(|error| error.to_string())?;
-    blocking(move || http::client(ca.as_deref().map(str::as_bytes), proxy.as_ref())).await
+    blocking(move || http::client(ca.as_deref().map(str::as_bytes), false, proxy.as_ref())).await
 }
 
 async fn discover(http: &Client, settings: &ProviderSettings) -> Result<Metadata, String> {

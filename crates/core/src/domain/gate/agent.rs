@@ -24,7 +24,7 @@ pub const MAX_PROBLEM_CHARS: usize = 300;
 /// Maximum number of agents of an account that reports for many slaves.
 const MAX_FLEET_AGENTS: usize = 10_000;
 /// Maximum number of agents of any other account.
-const MAX_BOUND_AGENTS: usize = 10;
+const MAX_SINGLE_SLAVE_AGENTS: usize = 10;
 /// The shortest time after which an agent is silent, which is three check-ins.
 const MIN_SILENCE_MS: u64 = 3 * 60_000;
 /// How long a silent agent is remembered.
@@ -225,7 +225,7 @@ fn predecessor<'a>(state: &'a State, key: &'a AgentKey, first_seen: Moment) -> O
 /// If an account is at its limit, forgets the agent that has been silent for longest.
 fn make_room(state: &State, user: &Name) -> Result<Option<Event>, Refusal> {
     let is_fleet = scope::is_fleet(scope::own_slave(state, user).as_ref());
-    let limit = if is_fleet { MAX_FLEET_AGENTS } else { MAX_BOUND_AGENTS };
+    let limit = if is_fleet { MAX_FLEET_AGENTS } else { MAX_SINGLE_SLAVE_AGENTS };
     let agents = || state.gates.agents.of_user(user, Name::default());
     if agents().count() < limit {
         return Ok(None);
