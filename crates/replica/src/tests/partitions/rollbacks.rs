@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver as _;
 use quartermaster_core::domain::name::Hash;
 use tokio::time::{Instant, sleep};
 
@@ -195,6 +196,9 @@ impl Run {
             let view = (status.term, status.leader, status.rejected, status.problem);
             let index = node.cluster.shared().map(|shared| shared.published.newest().log);
             self.testbed.note(&format!("node {} at {index:?}, record {}: {view:?}", node.id, status.applied_seq));
+            if let Some(raft) = node.cluster.shared().ok().and_then(|shared| shared.raft()) {
+                self.testbed.note(&raft.metrics().borrow_watched().to_string());
+            }
         }
         format!("not within {LONG:?}: {what}")
     }
