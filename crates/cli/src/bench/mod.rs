@@ -132,17 +132,20 @@ pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
         // Reconnect, because writing a million slaves takes longer than a node's idle timeout.
         workers = all(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
     }
-    let (start, cpu) = (Instant::now() + plan.warm_up, plan.watch.clone());
-    let watching = tokio::spawn(async move {
-        tokio::time::sleep_until(start.into()).await;
-        (cpu_of(&cpu), own_cpu())
-    });
+
+    let start = Instant::now() + plan.warm_up;
     let end = start + plan.measured;
-    let tallies = all(workers, move |worker| worker.run(start, end)).await?;
-    let after = cpu_of(&plan.watch);
-    let (before, own) = watching.await.map_err(|error| BenchError::new("watching processes", error))?;
+
+    // CPU time is read on a timer, because the workers finish much later if a long queue has to drain.
+    let cpu_at = async |time: Instant| {
+        tokio::time::sleep_until(time.into()).await;
+        Ok((cpu_of(&plan.watch), own_cpu()))
+    };
+    let (tallies, (before, own_before), (after, own_after)) =
+        tokio::try_join!(all(workers, move |worker| worker.run(start, end)), cpu_at(start), cpu_at(end))?;
+
     let cpu: Vec<u64> = before.iter().zip(after).map(|(before, after)| after.saturating_sub(*before)).collect();
-    outcome(&plan, tallies, &cpu, own_cpu().saturating_sub(own))
+    outcome(&plan, tallies, &cpu, own_after.saturating_sub(own_before))
 }
 
 async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
