@@ -7,6 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use ::metrics::gauge;
 use quartermaster_replica::metrics;
 use quartermaster_types::text;
+use rustls::CipherSuite;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
@@ -73,11 +74,15 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     if let Some(expires) = chain.first().and_then(expiry) {
         gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
     }
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+
+    // SHA-256 makes a handshake cheaper than SHA-384, and agents make one for every report.
+    let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, secret)?;
+    config.ignore_client_order = true;
     config.alpn_protocols = [&b"h2"[..], b"http/1.1", b"http/1.0"].map(<[u8]>::to_vec).into();
 
     // Agents reconnect for each report, and there are too many for a session cache. Each configuration has its own ticket
