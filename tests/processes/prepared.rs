@@ -195,6 +195,10 @@ fn new_certificates_are_served_without_a_signal() {
     assert!(has_new_name().is_err());
     prepare(&cluster, &format!("--host licenses.example {}", HOSTS[1])).succeeds();
     wait_for("the new certificate", has_new_name);
+
+    let [operator, out] = ["operator", "unused"].map(|name| cluster.setup(name).display().to_string());
+    let without_ports = format!("cluster prepare --operator-dir {operator} --out-dir {out} {}", HOSTS[1]);
+    cluster.run_at(node, &without_ports).prints_to_stderr(&format!("its new file has https://{}:8089", HOSTS[1]));
 }
 
 #[test]

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{hosts, ticket};
 use crate::exit::failure;
 use crate::new_credential::revoke_ticket;
-use crate::print::{Field, Kind};
+use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, ServerCommand, files, prompt, status};
 
 const EXAMPLES: &str = "\
@@ -197,6 +197,10 @@ impl Prepare {
         let mut rows = Vec::new();
         for own in wanted {
             let member = cluster.members.iter().find(|member| member.name == own.name);
+            if let Some(member) = member {
+                warn_of_new_addresses(member, &own);
+            }
+
             let earlier = self.earlier_hosts(&authority, &own.name, &cluster.members, &served)?;
             let hosts = self.certified_hosts(&own, earlier)?;
             let (mut ticket, purpose) = match member {
@@ -293,6 +297,19 @@ impl Prepare {
             json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose, "hosts": hosts }),
         )
     }
+}
+
+/// Warns if a member's new file would move it, which is usually because the port flags were forgotten.
+fn warn_of_new_addresses(old: &Member, new: &TicketMember) {
+    if old.api == new.api && old.peer == new.peer {
+        return;
+    }
+
+    print::say(&format!(
+        "warning: {} has the addresses {} and {}, but its new file has {} and {}; to keep them, run this command again \
+         with the same host name, --api-port and --peer-port as before",
+        old.name, old.api, old.peer, new.api, new.peer
+    ));
 }
 
 /// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
