@@ -8,6 +8,7 @@ import json
 import os
 import random
 import secrets
+import select
 import signal
 import socket
 import ssl
@@ -195,6 +196,12 @@ class Api:
 
     def raw(self, method, path, body=None, headers=None):
         """Status, headers and bytes of one exchange; OSError or HTTPException when there was none."""
+        # An idle connection only becomes readable when the node has closed it.
+        if self.connection and self.connection.sock:
+            poll = select.poll()
+            poll.register(self.connection.sock, select.POLLIN)
+            if poll.poll(0):
+                self.close()
         try:
             if self.connection is None:
                 where = (self.parts.hostname, self.parts.port)

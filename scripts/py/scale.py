@@ -259,7 +259,6 @@ class Scale:
         before, first, began = memory(node), self.seq(), time.monotonic()
         flags = ["--addr", node["api"], *self.builder.client()[2:]]
         took, peak, most = self.command("backup", "save", file, *flags, watch=node)
-        self.api.close()  # it idled
         meanwhile = (self.seq() - first) / (time.monotonic() - began)
         self.load.send_signal(signal.SIGSTOP)
         say(f"backup save: {file.stat().st_size / 1e6:,.0f} MB in {took:.1f} s, memory {peak / 1e6:,.0f} MB; the node's grew by "
