@@ -10,7 +10,6 @@ import contextlib
 import itertools
 import json
 import re
-import resource
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
@@ -43,7 +42,6 @@ class Workload(NamedTuple):
 class Result(NamedTuple):
     per_second: float
     requests: int
-    generator_cpu_us: float
 
 
 WORKLOADS = (Workload("reports", 1, 64, "Put"), Workload("batches", 100, 16, "Txn"), Workload("reads", 0, 64, "Range"))
@@ -69,14 +67,11 @@ def etcd_request(workload: Workload) -> bytes:
 
 
 def generate(policy: str, command: list[object], rate_pattern: str, count_pattern: str) -> Result:
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
     output = run("chrt", f"--{policy}", 0, *command, timeout=None).stdout
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
     expect(not re.search(r"Non-2xx|Socket errors|[1-9]\d* failed", output), f"all requests succeed:\n{output}")
 
     requests = int(re.findall(count_pattern, output)[0])
-    cpu_seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-    return Result(float(re.findall(rate_pattern, output)[0]), requests, cpu_seconds * 1e6 / requests)
+    return Result(float(re.findall(rate_pattern, output)[0]), requests)
 
 
 def measure_ours(cluster: Cluster[Member], workload: Workload, policy: str, seconds: int) -> Result:
@@ -133,13 +128,12 @@ def measure_etcd(etcd: Any, workload: Workload, policy: str, seconds: int) -> Re
 
 
 def print_table(rows: dict[tuple[Workload, str], list[tuple[Result, Result]]]) -> None:
-    print("| workload | policy | requests per second, ours / etcd | ratio (range) | generator's CPU µs per request |")
-    print("|---|---|---|---|---|")
+    print("| workload | policy | requests per second, ours / etcd | ratio (range) |")
+    print("|---|---|---|---|")
     for (workload, policy), pairs in rows.items():
         ratios = [ours.per_second / theirs.per_second for ours, theirs in pairs]
         rates = " / ".join(f"{median(pair[side].per_second for pair in pairs):,.0f}" for side in (0, 1))
-        cpu = " / ".join(f"{median(pair[side].generator_cpu_us for pair in pairs):.0f}" for side in (0, 1))
-        print(f"| {workload.name} | {policy} | {rates} | {median(ratios):.1f} ({min(ratios):.1f} to {max(ratios):.1f}) | {cpu} |")
+        print(f"| {workload.name} | {policy} | {rates} | {median(ratios):.1f} ({min(ratios):.1f} to {max(ratios):.1f}) |")
 
 
 def main() -> None:
