@@ -50,12 +50,18 @@ impl LocalData for Data {
             let shared = self.shared.upgrade()?;
             let applied = applied(&shared);
             let end = self.log.end()?;
+            let leads = end.elected == Some(shared.node);
+            let run = match end.vote {
+                Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
+                Some(_) | None => self.run,
+            };
+
             let mut own = Summary {
-                run: self.run,
+                run,
                 applied,
                 vote: end.vote,
                 last_log: end.last,
-                leads: end.elected == Some(shared.node),
+                leads,
                 has_served: shared.has_served.load(Ordering::Relaxed),
                 acknowledged: None,
                 diverged_from: None,

@@ -25,8 +25,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let Some(majority) = opposing_majority(&shared, &summaries).await else { continue };
 
         // Tell all of them, so that their `status` shows the conflict instead of a node that is merely down.
-        for node in &majority {
-            shared.peers.history().mark_diverged(*node, summaries[node].run);
+        let check = shared.peers.history();
+        for &node in &majority {
+            if let Some(own) = check.summary(node, None).await {
+                check.mark_diverged(node, &own, &summaries[&node]);
+            }
         }
         compare_with_peers(&shared).await;
 

@@ -93,8 +93,8 @@ struct Verdict {
 enum Scope {
     /// The connection that was rejected. It may have come from a clone of a healthy member.
     Connection,
-    /// The process with this [`Summary::run`].
-    Process(u64),
+    /// The time until either node's [`Summary::run`] changes.
+    Runs { own: u64, theirs: u64 },
     /// The next [`SUSPEND_FOR`]. Older versions do not identify their process.
     Suspension,
 }
@@ -138,7 +138,7 @@ impl HistoryCheck {
         let mut verdicts = lock(&self.verdicts);
         verdicts.retain(|&node, verdict| match verdict.scope {
             Scope::Suspension => verdict.at.elapsed() < REPORT_SUSPENDED_FOR,
-            Scope::Connection | Scope::Process(_) => is_member(node) || verdict.at.elapsed() < REPORT_STRANGER_FOR,
+            Scope::Connection | Scope::Runs { .. } => is_member(node) || verdict.at.elapsed() < REPORT_STRANGER_FOR,
         });
         verdicts.iter().map(|(&node, verdict)| (node, verdict.conflict)).collect()
     }
@@ -149,25 +149,26 @@ impl HistoryCheck {
         match verdict.scope {
             Scope::Connection => Ok(()),
             Scope::Suspension if verdict.at.elapsed() >= SUSPEND_FOR => Ok(()),
-            Scope::Process(_) | Scope::Suspension => Err(LinkError::Conflict(verdict.conflict)),
+            Scope::Runs { .. } | Scope::Suspension => Err(LinkError::Conflict(verdict.conflict)),
         }
     }
 
     /// Returns true if a comparison of summaries has shown that `peer` has another history.
     pub(crate) fn has_diverged(&self, peer: u64) -> bool {
-        self.diverged_run(peer).is_some()
+        lock(&self.verdicts).get(&peer).is_some_and(|verdict| matches!(verdict.scope, Scope::Runs { .. }))
     }
 
-    fn diverged_run(&self, peer: u64) -> Option<u64> {
+    /// Returns the run of `peer` that is known to conflict with this node's run `own_run`.
+    fn diverged_run(&self, peer: u64, own_run: u64) -> Option<u64> {
         match lock(&self.verdicts).get(&peer)?.scope {
-            Scope::Process(run) => Some(run),
-            Scope::Connection | Scope::Suspension => None,
+            Scope::Runs { own, theirs } if own == own_run => Some(theirs),
+            Scope::Runs { .. } | Scope::Connection | Scope::Suspension => None,
         }
     }
 
-    /// Records that the process `run` of `peer` has another history.
-    pub(crate) fn mark_diverged(&self, peer: u64, run: u64) {
-        self.record(peer, Conflict::Diverged, Scope::Process(run));
+    /// Records that `peer` has another history.
+    pub(crate) fn mark_diverged(&self, peer: u64, own: &Summary, theirs: &Summary) {
+        self.record(peer, Conflict::Diverged, Scope::Runs { own: own.run, theirs: theirs.run });
     }
 
     /// Stops exchanging Raft messages with `peer` for a few seconds, after a conflict was found without a summary.
@@ -180,20 +181,20 @@ impl HistoryCheck {
     /// Returns this node's summary for `peer`.
     pub(crate) async fn summary(&self, peer: u64, acknowledged: Option<Acknowledged>) -> Option<Summary> {
         let own = self.data.get()?.summarize(None).await?;
-        Some(Summary { acknowledged, diverged_from: self.diverged_run(peer), ..own })
+        Some(Summary { acknowledged, diverged_from: self.diverged_run(peer, own.run), ..own })
     }
 
     /// Compares a peer's summary with this node's data, and returns the summary to respond with.
     pub(crate) async fn compare(&self, peer: u64, theirs: &Summary) -> Option<Summary> {
         let mut own = self.data.get()?.summarize(Some(theirs.clone())).await?;
 
-        // Applied entries are never replaced, so two processes that have diverged never agree again.
-        if theirs.diverged_from == Some(own.run) || self.diverged_run(peer) == Some(theirs.run) {
+        // Applied entries are never replaced, so two runs that have diverged never agree again.
+        if theirs.diverged_from == Some(own.run) || self.diverged_run(peer, own.run) == Some(theirs.run) {
             own.diverged_from = Some(theirs.run);
         }
 
         if own.diverged_from.is_some() {
-            self.mark_diverged(peer, theirs.run);
+            self.mark_diverged(peer, &own, theirs);
         } else {
             lock(&self.verdicts).remove(&peer);
         }

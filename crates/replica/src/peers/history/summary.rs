@@ -45,8 +45,9 @@ pub(crate) fn index(log: Option<LogId>) -> Option<u64> {
 /// A node's description of its data for one peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// A random number that identifies the sender's process. A verdict applies to one process, because the next one
-    /// may have another disk.
+    /// A random number that identifies the sender's process and, while it leads, its term. A verdict applies to one run:
+    /// the next process may have another disk, and a leader that lacks a peer's entries is merely behind if it is deposed
+    /// before it applies any of its own.
     pub run: u64,
     pub applied: Applied,
     /// The sender's vote, which was read after `applied`.

@@ -119,3 +119,18 @@ async fn a_divergence_lasts_until_either_node_restarts() {
         assert_eq!(check.allows_raft(3).is_err(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_deposed_leader_does_not_repeat_the_verdict_of_its_term() {
+    let check = HistoryCheck::default();
+    check.set_data(UnderRules(9));
+    let as_leader = Summary { run: 4, leads: true, ..Summary::default() };
+    let peer = Summary { run: 7, diverged_from: Some(as_leader.run), ..Summary::default() };
+    check.mark_diverged(3, &as_leader, &peer);
+
+    assert_eq!(check.summary(3, None).await.expect("a summary").diverged_from, None);
+    assert!(check.allows_raft(3).is_err(), "only a new comparison lifts the verdict");
+
+    assert_eq!(check.compare(3, &peer).await.expect("a summary").diverged_from, None);
+    assert_eq!(check.allows_raft(3), Ok(()));
+}
