@@ -95,7 +95,11 @@ fn a_partitioned_node_fails_fast_and_still_serves_stale_reads() {
     cluster.restart(2);
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     wait_not_ready(&cluster.nodes[2], "no majority has confirmed a leader for ");
-    wait_for_majority_warnings(&cluster.nodes[2], 1);
+    // A slow start may have caused earlier warnings.
+    wait_for("the warning", || {
+        let log = cluster.nodes[2].log_text();
+        if log.rfind("quorum lost") > log.rfind("quorum restored") { Ok(()) } else { Err(log) }
+    });
 
     let write = cluster.request(2, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#).expect("a response");
     assert_eq!(write.status, 503, "{write:?}");
