@@ -257,7 +257,8 @@ impl Run {
             let write = async |node: &Rc<Node>| {
                 node.replica.submit(&admin(), None, &report, Instant::now() + WRITE_TIMEOUT).await.is_ok()
             };
-            if !join_all(nodes.iter().map(write)).await.contains(&false) {
+            let decided = nodes.iter().filter(|node| !lacks_witnesses(node, &nodes));
+            if !join_all(decided.map(write)).await.contains(&false) {
                 return Ok(());
             }
             sleep(POLL_INTERVAL).await;
@@ -298,6 +299,21 @@ impl Run {
         }
         Ok(())
     }
+}
+
+/// Returns true if a node is rejected, but a peer cannot confirm the conflict: it has all of the node's records, and has
+/// purged the log entries that differ. The node then neither follows nor stops, as docs/operations.md describes.
+fn lacks_witnesses(node: &Node, nodes: &[Rc<Node>]) -> bool {
+    let Ok(shared) = node.cluster.shared() else { return false };
+    let applied = shared.published.newest();
+
+    let cannot_confirm = |peer: &Rc<Node>| {
+        let Some(raft) = peer.cluster.shared().ok().and_then(|shared| shared.raft()) else { return false };
+        let purged = raft.metrics().borrow_watched().purged;
+        let record = peer.cluster.parts().journal.get(applied.state.heads.seq).ok().flatten();
+        purged > applied.log && record.is_some_and(|record| record.digest == applied.state.journal_digest())
+    };
+    nodes.iter().any(|peer| reports(peer, node)) && nodes.iter().any(cannot_confirm)
 }
 
 fn failure(node: &Node) -> Option<String> {
