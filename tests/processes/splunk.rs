@@ -28,12 +28,13 @@ fn request_with(cluster: &Cluster, node: usize, headers: &str, (method, path, fo
     wait_for(&format!("{method} {path}"), || {
         let response = exchange(cluster.nodes[node].api, method, path, headers, form.as_bytes());
         let response = response.map_err(|error| error.to_string())?;
-        if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
+        let can_retry = response.status == 503 || (response.status == 504 && method == "GET");
+        if can_retry { Err(format!("{response:?}")) } else { Ok(response) }
     })
 }
 
 fn content(response: &Response) -> Value {
-    response.json()["entry"][0]["content"].clone()
+    response.expect_ok("an entry")["entry"][0]["content"].clone()
 }
 
 fn library(version: &str) {
