@@ -104,18 +104,15 @@ impl<'a> ReportRef<'a> {
                 self.levels.push((from.coded()?, from.number()?));
             }
         }
-
-        if has(flags, LONE_ROW) {
-            self.rows = RowRefs::One(read_row(from)?);
+        self.rows = if has(flags, LONE_ROW) {
+            RowRefs::One(read_row(from)?)
         } else {
-            self.rows = (0..from.number()?).map(|_| read_row(from)).collect::<Option<_>>()?;
-        }
+            (0..from.number()?).map(|_| read_row(from)).collect::<Option<_>>()?
+        };
         Some(flags)
     }
 }
 
-// A row is large, and would be copied again after the call.
-#[inline(always)]
 fn read_row<'a>(from: &mut Reader<'a>) -> Option<RowRef<'a>> {
     Some(RowRef {
         bytes: from.number()?,
@@ -178,11 +175,8 @@ impl EncodedReports {
         &'a self,
         mut read_report: impl FnMut(&mut CountedReport<'a>, &mut Reader<'a>) -> Option<()>,
     ) -> Option<CountedReports<'a>> {
-        // A `Vec` builds its elements in place, whereas a `SmallVec` copies each one.
-        let blanks = std::iter::repeat_with(CountedReport::default).take(self.count);
-        let mut reports = if self.count > 1 { CountedReports::from_vec(blanks.collect()) } else { blanks.collect() };
-
         let mut from = Reader::new(&self.bytes);
+        let mut reports: CountedReports<'_> = std::iter::repeat_with(CountedReport::default).take(self.count).collect();
         reports.iter_mut().try_for_each(|into| read_report(into, &mut from))?;
         from.rest().is_empty().then_some(reports)
     }
