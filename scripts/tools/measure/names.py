@@ -12,9 +12,7 @@ import struct
 import threading
 from pathlib import Path
 
-from testkit.checks import Pending, wait_until
 from testkit.legacy import local
-from testkit.process import run
 from testkit.web import Response, request
 
 from measure.faults import FaultyCluster, FaultyMember
@@ -116,19 +114,8 @@ class NamedCluster(FaultyCluster):
     def form(self, size: int) -> None:
         self.named = [NamedMember(self, number) for number in range(1, size + 1)]
         self.members = [*self.named]
-        files = ["--operator-dir", self.ca.parent, "--out-dir", self.home / "nodes"]
-        ports = ["--api-port", self.api_port, "--peer-port", self.peer_port]
-        settings = ["--zone", self.zone, "--admin-password-file", self.password_file]
-        run(self.binary, "cluster", "prepare", *files, *ports, *settings, *self.addresses)
-        self.start_all()
-        first = self.members[0]
-        self.sign_in()
-
-        def all_vote() -> bool | Pending:
-            roles = [member["role"] for member in first.request("GET", "cluster?consistency=stale").json()["members"]]
-            return (len(roles) == size and "learner" not in roles) or Pending(roles)
-
-        wait_until("all nodes vote", all_vote)
+        self.prepare(self.api_port, self.peer_port, self.addresses)
+        self.start_prepared()
 
     def heal(self) -> None:
         for server in self.servers:

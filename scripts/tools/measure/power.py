@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from testkit.checks import TIMEOUT_SECONDS, Pending, Problem, say, wait_until
+from testkit.cluster import PREPARED_HOSTS
 from testkit.legacy import local
 from testkit.node import current_binary
 from testkit.process import Daemon, run
@@ -34,7 +35,6 @@ BOOT_SECONDS = 90
 START_SYNCS = 80
 # A command is cut at one of so many syncs.
 SYNC_STEP = 5
-HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 
 
 class Site:
@@ -363,12 +363,12 @@ def prepared(site: Site) -> Case:
     api, peer, metrics = local.free_ports(3)
     operator, disks = site.home / "operator", [site.disk(f"n{number}") for number in (1, 2, 3)]
     ports = ["--api-port", api, "--peer-port", peer]
-    run(site.mains.binary, "cluster", "prepare", *HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports)
+    run(site.mains.binary, "cluster", "prepare", *PREPARED_HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports)
     listen = {"--listen": api, "--peer-listen": peer, "--metrics-listen": metrics}
     serve = [
         ["serve", "--data-dir", disk.path, "--prepared", site.home / f"{host}.node"]
         + [f"{flag}={host}:{port}" for flag, port in listen.items()]
-        for host, disk in zip(HOSTS, disks, strict=True)
+        for host, disk in zip(PREPARED_HOSTS, disks, strict=True)
     ]
 
     def start(indexes: Sequence[int]) -> list[Daemon]:
@@ -390,10 +390,10 @@ def prepared(site: Site) -> Case:
             running = []
         running += start([index])
     login = ["--ca", operator / "ca.pem", "--user", "admin", "--password-file", operator / "admin.password"]
-    login += ["--addr", f"https://{HOSTS[0]}:{api}"]
+    login += ["--addr", f"https://{PREPARED_HOSTS[0]}:{api}"]
 
     def all_vote() -> bool | Pending:
-        if any(request(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in HOSTS):
+        if any(request(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in PREPARED_HOSTS):
             return Pending(running[-1].log_tail())
         status = run(site.mains.binary, "cluster", "status", "-o", "json", *login, check=False)
         members = json.loads(status.stdout or "{}").get("members", [])

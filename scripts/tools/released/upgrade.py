@@ -12,26 +12,23 @@ Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and 
 
 import argparse
 import random
-import shutil
-import signal
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from testkit import ROOT
 from testkit.checks import Problem, expect, say, wait_until
+from testkit.client import PASSWORD
+from testkit.cluster import LARGE_LICENSE, Cluster, Member
 from testkit.legacy import local, script
 from testkit.node import current_binary, is_at_least, version
 from testkit.process import Daemon, run
-from testkit.tool import clean_own_environment, run_main
-
-from released import prepared
+from testkit.tool import run_main, temp_dir
 
 demo, usage = script("demo"), script("usage")
 
@@ -49,16 +46,36 @@ REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
 VICTIMS = ("follower", "leader")
 FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
 """For each choice of --formed-by, whether its clusters form from prepared files."""
+ADMIN = {"username": "admin", "password": PASSWORD}
 
-Node = dict[str, Any]
+
+def describe(cluster: Cluster[Member]) -> dict[str, Any]:
+    """Returns the cluster in the format that the load generator in scripts/py expects."""
+    nodes = [{"name": node.name, "api": node.api, "metrics": node.metrics, "log_file": node.log} for node in cluster.members]
+    return {"nodes": nodes, "admin": ADMIN, "ca_file": cluster.ca}
+
+
+def cluster_view(node: Member) -> Any:
+    """Logs in, which is a write, and returns the node's view of the cluster."""
+    with closing(local.login(node.api, node.ca, ADMIN)) as api:
+        return api.get("cluster")
+
+
+def restart(node: Member, binary: Path) -> None:
+    node.stop()
+    node.binary = binary
+    node.start()
 
 
 class Clients:
     """Clients that report without pause through all nodes while a step lasts, and remember the longest wait."""
 
-    def __init__(self, cluster: dict[str, Any], fleet: Any) -> None:
-        self.cluster, self.fleet = cluster, fleet
-        self.reporters = [usage.Reporter(cluster, first=index, timeout=1.5) for index in range(CLIENTS)]
+    def __init__(self, cluster: Cluster[Member]) -> None:
+        self.cluster = describe(cluster)
+        self.fleet = usage.Fleet(usage.measured_files(ROOT))
+        demo.make_pools(self.cluster, self.fleet)
+
+        self.reporters = [usage.Reporter(self.cluster, first=index, timeout=1.5) for index in range(CLIENTS)]
         self.waits: list[tuple[float, str]] = []
 
     def during(self, what: str, act: Callable[[], None]) -> None:
@@ -91,73 +108,61 @@ class Clients:
 class Upgrade:
     """One cluster on its way from the old build to the new one."""
 
-    def __init__(self, folder: Path, old: Path, new: Path, is_prepared: bool) -> None:
-        self.old, self.new = old, new
-        self.builder = local.Builder(folder, 3, False, str(old), name="upgrade", zone=demo.quiet_zone())
-        self.cluster: dict[str, Any] = prepared.up(self.builder) if is_prepared else self.builder.up()
-        self.nodes: list[Node] = self.cluster["nodes"]
-        fleet = usage.Fleet(usage.measured_files(ROOT))
-        demo.make_pools(self.cluster, fleet)
-        self.clients = Clients(self.cluster, fleet)
+    def __init__(self, cluster: Cluster[Member], new: Path) -> None:
+        self.cluster = cluster
+        self.nodes = cluster.members
+        self.old = cluster.binary
+        self.new = new
+        self.clients = Clients(cluster)
 
-    def replace(self, node: Node, binary: Path) -> None:
-        """Stops a node and starts it with a binary."""
-        local.stop_all([node])
-        node["start"][0] = str(binary)
-        local.wait_ready(node, local.start(node))
+        addresses = ",".join(node.api for node in self.nodes)
+        self.login_flags = ["--addr", addresses, "--ca", cluster.ca, "--user", "admin", "--password-file", cluster.password_file]
 
-    def step(self, node: Node, binary: Path) -> None:
-        role = "the leader" if demo.leader_of(self.cluster) is node else "a follower"
+    def step(self, node: Member, binary: Path) -> None:
+        role = "the leader" if self.cluster.leader_first()[0] is node else "a follower"
         build = "the new build" if binary == self.new else "the old build"
-        self.clients.during(f"{node['name']}, {role}, runs {build}", lambda: self.replace(node, binary))
+        self.clients.during(f"{node.name}, {role}, runs {build}", lambda: restart(node, binary))
 
     def command(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Runs a command of the new build as the administrator."""
-        return run(self.new, *words, *self.builder.client(), check=False)
+        return run(self.new, *words, *self.login_flags, check=False)
 
-    def named(self, node: Node) -> str:
-        return f"{node['name']} ({'new' if node['start'][0] == str(self.new) else 'old'})"
+    def named(self, node: Member) -> str:
+        return f"{node.name} ({'new' if node.binary == self.new else 'old'})"
 
-    def kill(self, node: Node) -> None:
-        for pid in local.processes(node):
-            local.send(pid, signal.SIGKILL)
-        local.reap()
+    def leadership(self, node: Member) -> tuple[int | None, int]:
+        """Returns the leader's id and the term, as a node knows them."""
+        view = cluster_view(node)
+        return view["leader"], view["term"]
 
-    def leadership(self, node: Node) -> tuple[int | None, int]:
-        """The leader's id and the term, as a node knows them."""
-        api = self.builder.api(node)
-        cluster = api.get("cluster")
-        api.close()
-        return cluster["leader"], cluster["term"]
-
-    def transfer(self, node: Node) -> None:
-        result = self.command("cluster", "transfer", str(node["id"]))
-        if result.returncode or self.leadership(node)[0] != node["id"]:
+    def transfer(self, node: Member) -> None:
+        result = self.command("cluster", "transfer", str(node.id))
+        if result.returncode or self.leadership(node)[0] != node.id:
             raise Problem(f"{self.named(node)} does not take over: {result.stdout}{result.stderr}")
 
-    def hand_over(self, leader: Node, successor: Node) -> None:
+    def hand_over(self, leader: Member, successor: Member) -> None:
         """A hand-over takes one term. It would take more if a message were lost and an election followed."""
         for _ in range(HAND_OVER_TRIES):
             self.transfer(leader)
             _, term = self.leadership(leader)
             self.transfer(successor)
-            if self.leadership(successor) == (successor["id"], term + 1):
+            if self.leadership(successor) == (successor.id, term + 1):
                 return
         raise Problem(f"each hand-over from {self.named(leader)} to {self.named(successor)} took several terms")
 
-    def elect(self, winner: Node, voter: Node) -> None:
+    def elect(self, winner: Member, voter: Member) -> None:
         """The leader dies. Only `winner` has its last entries, and it needs the pre-vote and the vote of `voter`."""
         leader = next(node for node in self.nodes if node is not winner and node is not voter)
         self.transfer(leader)
-        self.kill(voter)
+        voter.kill()
         self.leadership(winner)  # its login is a write
-        self.kill(leader)
-        local.wait_ready(voter, local.start(voter))
-        if (elected := self.leadership(winner)[0]) != winner["id"]:
+        leader.kill()
+        voter.start()
+        if (elected := self.leadership(winner)[0]) != winner.id:
             raise Problem(f"node {elected} leads, not {self.named(winner)}")
-        local.wait_ready(leader, local.start(leader))
+        leader.start()
 
-    def change_leaders(self, new: Node, old: Node) -> None:
+    def change_leaders(self, new: Member, old: Member) -> None:
         """Hand-overs and elections between a node of each build, in both directions."""
         for one, other in ((new, old), (old, new)):
             first, second = self.named(one), self.named(other)
@@ -178,14 +183,14 @@ class Upgrade:
     def too_early(self) -> None:
         """With one node on the old build, finalizing is refused, and says which."""
         listed = self.command("cluster", "upgrade")
-        missing = [node["name"] for node in self.nodes if node["name"] not in listed.stdout]
+        missing = [node.name for node in self.nodes if node.name not in listed.stdout]
         if listed.returncode or missing:
             raise Problem(f"cluster upgrade ended with {listed.returncode} and does not list {missing}: {listed.stderr}")
         for member in self.members()[:-1]:
             if not member.get("version") or not member.get("newest_rules"):
                 raise Problem(f"a member's version or newest rules are not told: {member}")
         result = self.command("cluster", "upgrade", "--finalize", "--yes")
-        last = self.nodes[-1]["name"]
+        last = self.nodes[-1].name
         if result.returncode == 0 or last not in result.stdout + result.stderr:
             raise Problem(
                 f"finalizing with {last} on the old build ended with {result.returncode}: {result.stdout}{result.stderr}"
@@ -194,62 +199,47 @@ class Upgrade:
 
     def members(self) -> list[dict[str, Any]]:
         """The cluster's members as a node of the new build sees them."""
-        api = self.builder.api(self.nodes[0])
-        members = sorted(api.get("cluster")["members"], key=lambda member: str(member["name"]))
-        api.close()
-        return members
+        return sorted(cluster_view(self.nodes[0])["members"], key=lambda member: str(member["name"]))
 
     def finalize(self, victim: str) -> None:
-        """Finalizes while a node is killed and comes back, again and again until it succeeds."""
-        leader = demo.leader_of(self.cluster)
-        killed = leader if victim == "leader" else next(node for node in self.nodes if node is not leader)
-        command = [self.new, "cluster", "upgrade", "--finalize", "--yes", *self.builder.client()]
-        first = Daemon(*command, log=self.builder.folder / "finalize.log")
-        time.sleep(random.uniform(0, 0.1))
-        for pid in local.processes(killed):
-            local.send(pid, signal.SIGKILL)
-        first.process.wait(FINALIZE_SECONDS)
-        local.reap()
-        process = local.start(killed)
+        """Kills and restarts a node during finalization, and repeats the command until it succeeds."""
+        leader, follower, _ = self.cluster.leader_first()
+        killed = leader if victim == "leader" else follower
+        command = [self.new, "cluster", "upgrade", "--finalize", "--yes", *self.login_flags]
+
+        with Daemon(*command, log=self.cluster.home / "finalize.log") as first:
+            time.sleep(random.uniform(0, 0.1))
+            killed.kill()
+            first.process.wait(FINALIZE_SECONDS)
+
+        killed.spawn()
         wait_until("the upgrade is finalized", lambda: run(*command), FINALIZE_SECONDS, interval=0.5, ignore=(Problem,))
-        local.wait_ready(killed, process)
-        who = f"{killed['name']}, {'the' if victim == 'leader' else 'a'} {victim},"
-        say(f"finalized while {who} was killed and came back")
+        killed.wait_until_ready()
+        say(f"finalized while the {victim} {killed.name} was killed and restarted")
 
     def rules(self) -> set[int]:
-        """The rules that decide, by each node's own word."""
-        found = set()
-        for node in self.nodes:
-            api = self.builder.api(node)
-            found.add(int(api.get("cluster")["rules"]))
-            api.close()
-        return found
+        """Returns the active rules versions that the nodes report."""
+        return {cluster_view(node)["rules"] for node in self.nodes}
 
-    def refuse(self, node: Node) -> None:
-        """The old build must not start on a node's directory any more, and must say why; then the new one serves again."""
-        local.stop_all([node])
-        told = Path(node["log_file"]).stat().st_size
-        node["start"][0] = str(self.old)
-        process = local.start(node)
-        try:
-            code = process.wait(REFUSE_SECONDS)
-        except subprocess.TimeoutExpired:
-            raise Problem(f"the old build still runs on {node['name']}'s directory") from None
-        words = Path(node["log_file"]).read_bytes()[told:].decode(errors="replace")
-        if code == 0 or not any(refusal in words for refusal in REFUSALS):
-            raise Problem(f"the old build ended with {code} and does not say why: {words}")
-        say(f"the old build refuses {node['name']}'s directory: {words.strip().splitlines()[-1]}")
-        node["start"][0] = str(self.new)
-        local.wait_ready(node, local.start(node))
+    def refuse(self, node: Member) -> None:
+        """Checks that the old build refuses a node's directory and says why, and that the new build still opens it."""
+        node.stop()
+        node.binary = self.old
+        result = run(*node.command_line(), check=False, timeout=REFUSE_SECONDS)
+
+        output = result.stdout + result.stderr
+        if result.returncode == 0 or not any(refusal in output for refusal in REFUSALS):
+            raise Problem(f"the old build exited with {result.returncode} and does not say why: {output}")
+        say(f"the old build refuses {node.name}'s directory: {output.strip().splitlines()[-1]}")
+
+        restart(node, self.new)
 
     def verify(self) -> None:
-        """The journal, by comparing nodes and by computing it again from each directory."""
-        checked = [self.command("journal", "verify")]
-        local.stop_all(self.nodes)
-        checked += [run(self.new, "journal", "verify", "--data-dir", node["data_dir"], check=False) for node in self.nodes]
-        wrong = [result.stderr for result in checked if result.returncode]
-        if wrong:
-            raise Problem(f"journal verify: {wrong}")
+        """Verifies the journal by comparing the nodes, and then by recomputing it from each directory."""
+        run(self.new, "journal", "verify", *self.login_flags)
+        for node in self.nodes:
+            node.stop()
+            run(self.new, "journal", "verify", "--data-dir", node.data)
 
     def run(self, finalize: bool, victim: str) -> None:
         self.roll(self.too_early if finalize else lambda: None)
@@ -276,28 +266,26 @@ def arguments() -> argparse.Namespace:
 
 
 def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: bool) -> None:
-    """One cluster, from its beginning to its end."""
-    folder = Path(tempfile.mkdtemp(prefix="quartermaster-upgrade-"))
-    upgrade = None
-    try:
-        upgrade = Upgrade(folder, old, current_binary(), is_prepared)
+    """Forms a cluster of the old build, and upgrades it."""
+    with temp_dir() as home, closing(Cluster(Member, old, home, uses_tls=True)) as cluster:
+        if is_prepared:
+            ports = local.free_ports(3)
+            cluster.prepare(*ports[:2])
+            cluster.form_prepared(ports)
+        else:
+            cluster.form(3)
+        cluster.install_licenses({**LARGE_LICENSE, "stack": "enterprise"})
+
+        upgrade = Upgrade(cluster, current_binary())
         upgrade.run(not options.no_finalize, victim)
-        print(upgrade.clients.told())
-        for wait, what in upgrade.clients.waits:
-            print(f"{wait:5.2f} s {'    ' if wait <= AIM_SECONDS else 'LONG'} {what}")
-    except BaseException:
-        for node in upgrade.nodes if upgrade else []:
-            print(f"--- {node['name']}\n{local.last_words(node, 8)}", file=sys.stderr)
-        raise
-    finally:
-        if upgrade:
-            local.stop_all(upgrade.nodes)
-        shutil.rmtree(folder, ignore_errors=True)
+
+    print(upgrade.clients.told())
+    for wait, what in upgrade.clients.waits:
+        print(f"{wait:5.2f} s {'    ' if wait <= AIM_SECONDS else 'LONG'} {what}")
 
 
 def main() -> None:
     options = arguments()
-    clean_own_environment()
     for old in options.old:
         expect(old.is_file(), f"{old} is a file")
 

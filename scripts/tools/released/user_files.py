@@ -1,22 +1,22 @@
 """What version 0.3 added, and the files that its users keep: `make` and `watch` run the release, `check` a later build."""
 
 import json
-import os
 import re
 import secrets
 import shutil
 import time
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 from compat import parse_toml
 from testkit.checks import Problem, wait_until
 from testkit.client import PASSWORD, Client
+from testkit.cluster import Cluster, Member
 from testkit.legacy import local
 from testkit.process import Daemon, run
 
-from released import prepared
 from released.history import DAY, SLAVES
 from released.questions import Question, question
 
@@ -162,29 +162,30 @@ def proofs(client: Client, folder: Path) -> None:
     client.command(0, "seat", "proof", "borrowed", "--out", folder / "borrowed.proof")
 
 
-def builder(client: Client) -> Any:
-    """For a second cluster, which forms from prepared files."""
-    made = local.Builder(
-        client.home / FOLDER / "prepared", 3, False, str(client.node.binary), name="prepared", zone="Europe/Berlin"
-    )
-    made.admin["password"], made.env = PASSWORD, client.clock.environment
-    return made
+def second_cluster(client: Client) -> Cluster[Member]:
+    """Returns a cluster that is yet to form from prepared files."""
+    cluster = Cluster(Member, client.node.binary, client.home / FOLDER / "prepared", clock=client.clock, uses_tls=True)
+    cluster.name = "prepared"
+    cluster.zone = "Europe/Berlin"
+    return cluster
 
 
 def prepare_and_log_in(client: Client, folder: Path) -> None:
     """Files for a cluster whose nodes are empty; a context for it without a token, and one for the first with a token."""
-    second, ports = builder(client), local.free_ports(3)
-    second.folder.mkdir()
-    prepared.prepare(second, *ports[:2])
-    prepared.form(second, *ports)
-    try:
-        command(client, "login", *second.client())
+    ports = local.free_ports(3)
+    with closing(second_cluster(client)) as second:
+        second.prepare(*ports[:2])
+        second.form_prepared(ports)
+        addresses = ",".join(member.api for member in second.members)
+        credentials = ["--user", "admin", "--password-file", second.password_file]
+        command(client, "login", "--addr", addresses, "--ca", second.ca, *credentials)
         command(client, "logout")
-    finally:
-        local.stop_all(second.nodes)
-    for node in second.nodes:
-        shutil.rmtree(node["data_dir"])
-        os.remove(node["log_file"])
+
+    second.token_file.unlink()
+    for member in second.members:
+        shutil.rmtree(member.data)
+        member.log.unlink()
+
     command(client, "login", "--addr", client.node.api, "--user", "admin", "--password-file", client.password_file)
     used = [*ports[:2], int(client.node.api.rpartition(":")[2])]
     (folder / "ports.json").write_text(json.dumps(used) + "\n", encoding="utf-8")
@@ -274,16 +275,13 @@ def check_renewal(expect: Expect, client: Client, file: Path) -> None:
 
 def check_forming(expect: Expect, client: Client, ports: list[int]) -> None:
     """Empty nodes form a cluster from the release's files. Its context signs in, and its configuration applies."""
-    second = builder(client)
-    prepared.form(second, *ports)
-    try:
+    with closing(second_cluster(client)) as second:
+        second.form_prepared(ports)
         context = ["--context", "prepared"]
         command(client, "login", *context, "--password-file", client.password_file)
         command(client, "config", "apply", client.home / FOLDER / "written.toml", *context)
         pool = json.loads(command(client, "pool", "show", "configured", "-o", "json", *context))
         expect("a pool of the configuration file", (4 << 20, ["conf-1", "conf-2"]), (pool["quota_bytes"], pool["slaves"]))
-        cluster = second.api(second.nodes[0]).get("cluster")
+        cluster = second.members[0].request("GET", "cluster").json()
         newest = cluster["members"][0]["newest_rules"]
         expect("a cluster from prepared files", ("prepared", newest), (cluster["name"], cluster["rules"]))
-    finally:
-        local.stop_all(second.nodes)

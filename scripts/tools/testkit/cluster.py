@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -16,6 +16,8 @@ from testkit.process import run
 from testkit.web import Response, basic_auth, request
 
 LARGE_LICENSE = {"label": "Large", "quota": "10TB"}
+# Prepared nodes all use the same ports, so each needs its own address.
+PREPARED_HOSTS = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
 
 
 class Member(Node):
@@ -74,6 +76,7 @@ class Cluster(Generic[M]):
         self.clock = clock
         self.uses_tls = uses_tls
 
+        self.name = "test"
         self.zone = "UTC" if clock else NOON_ZONE
         self.ca = home / "operator" / "ca.pem"
         self.operator_flags = ["--operator-dir", self.ca.parent, "--host", "127.0.0.1", "--host", "localhost"]
@@ -86,15 +89,47 @@ class Cluster(Generic[M]):
         home.mkdir(exist_ok=True)
         local.write_secret(self.password_file, PASSWORD)
 
+    def founding_flags(self) -> list[object]:
+        """Returns the flags that describe this cluster to `cluster init` and `cluster prepare`."""
+        return ["--name", self.name, "--zone", self.zone, "--admin-password-file", self.password_file]
+
     def form(self, size: int) -> None:
+        """Forms the cluster with `cluster init` and tickets."""
         first = self.new_member()
-        settings = ["--name", "test", "--zone", self.zone, "--admin-password-file", self.password_file]
-        run(self.binary, "cluster", "init", *first.setup_flags(), *self.operator_flags, *settings, clock=self.clock)
+        run(self.binary, "cluster", "init", *first.setup_flags(), *self.operator_flags, *self.founding_flags(), clock=self.clock)
         first.start()
         self.sign_in()
 
         for _ in range(size - 1):
             self.add_voter()
+
+    def prepare(self, api_port: int, peer_port: int, hosts: Iterable[str] = PREPARED_HOSTS) -> None:
+        """Runs `cluster prepare`, which writes a file for each host into nodes/."""
+        folders = ["--operator-dir", self.ca.parent, "--out-dir", self.home / "nodes"]
+        ports = ["--api-port", api_port, "--peer-port", peer_port]
+        run(self.binary, "cluster", "prepare", *folders, *ports, *self.founding_flags(), *hosts, clock=self.clock)
+
+    def form_prepared(self, ports: Sequence[int]) -> None:
+        """Forms the cluster from the files of `prepare`. The nodes keep `--prepared`, as the packaged service does."""
+        for host in PREPARED_HOSTS:
+            member = self.new_member()
+            member.name = host
+            member.flags += ("--prepared", self.home / "nodes" / f"{host}.node")
+            member.listen_on(host, ports)
+
+        self.start_prepared()
+
+    def start_prepared(self) -> None:
+        """Starts members that join by themselves, and waits until all of them vote."""
+        self.start_all()
+        self.sign_in()
+
+        def all_vote() -> bool | Pending:
+            view = self.members[0].request("GET", "cluster?consistency=stale").json()
+            roles = [member["role"] for member in view["members"]]
+            return (len(roles) == len(self.members) and "learner" not in roles) or Pending(roles)
+
+        wait_until("all nodes vote", all_vote)
 
     def new_member(self) -> M:
         """Allocates the name and ports of another node, without starting it."""

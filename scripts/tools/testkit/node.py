@@ -50,10 +50,15 @@ class Node:
         self.wrapper: list[object] = []
         self.daemon: Daemon | None = None
 
-        self.api_port, self.peer_port, self.metrics_port = local.free_ports(3)
-        self.api = f"{'https' if ca else 'http'}://127.0.0.1:{self.api_port}"
-        self.peer = f"127.0.0.1:{self.peer_port}"
-        self.metrics = f"http://127.0.0.1:{self.metrics_port}"
+        self.listen_on("127.0.0.1", local.free_ports(3))
+
+    def listen_on(self, ip: str, ports: Iterable[int]) -> None:
+        """Sets the address and the API, peer and metrics ports for the next start."""
+        self.ip = ip
+        self.api_port, self.peer_port, self.metrics_port = ports
+        self.api = f"{'https' if self.ca else 'http'}://{ip}:{self.api_port}"
+        self.peer = f"{ip}:{self.peer_port}"
+        self.metrics = f"http://{ip}:{self.metrics_port}"
 
     def tls(self) -> ssl.SSLContext | None:
         return ssl.create_default_context(cafile=self.ca) if self.ca else None
@@ -63,7 +68,7 @@ class Node:
 
     def command_line(self) -> list[object]:
         ports = {"--listen": self.api_port, "--peer-listen": self.peer_port, "--metrics-listen": self.metrics_port}
-        listen = [f"{flag}=127.0.0.1:{port}" for flag, port in ports.items()]
+        listen = [f"{flag}={self.ip}:{port}" for flag, port in ports.items()]
         if not self.ca:
             listen.append("--plain-http")
         return [*self.wrapper, self.binary, "serve", "--data-dir", self.data, *listen, *self.flags]
