@@ -108,6 +108,48 @@ fn a_cluster_changes_its_ca_without_downtime() {
 }
 
 #[test]
+fn status_warns_of_certificates_that_would_fail_after_a_restart() {
+    let cluster = Cluster::start(2);
+    let cert = |flags: &str| cluster.anonymous("cluster cert").args(flags).run().succeeds().text();
+    let renew = |index: usize| {
+        let id = cluster.nodes[index].id;
+        cert(&format!("--operator-dir operator-2 --node {id} --out-dir certs-{id} --host 127.0.0.1"));
+        reload(&cluster, index, &cluster.path(&format!("certs-{id}")));
+    };
+    let distribute_ca = || (0..2).for_each(|index| reload(&cluster, index, &cluster.path("operator-2/ca.pem")));
+    // The problems are on the second node, so the first one has to learn of them from its peer.
+    let status = || cluster.run_at(&cluster.nodes[0], "status").text();
+    let unusable = format!("node {} has unusable certificate files", cluster.nodes[1].name);
+    let wait_for_no_warning = || {
+        wait_for("no warning about certificates", || {
+            let text = cluster.get(0, "/api/v1/attention").to_string();
+            if text.contains("certificate") { Err(text) } else { Ok(()) }
+        });
+    };
+
+    let key_file = cluster.nodes[1].data.join("identity/node-key.pem");
+    let key = fs::read(&key_file).unwrap();
+    fs::write(&key_file, "").unwrap();
+    wait_for_text(&format!("{unusable}: cannot read"), status);
+    fs::write(&key_file, key).unwrap();
+    wait_for_no_warning();
+
+    cert("--operator-dir operator --new-ca operator-2");
+    distribute_ca();
+    renew(0);
+    wait_for_text("certificates from different CAs", status);
+
+    // The operator ignores the warning. The nodes may now lose contact, so the second one is asked directly.
+    cert("--operator-dir operator-2 --forget-old-ca");
+    distribute_ca();
+    let own_status = || cluster.run_at(&cluster.nodes[1], "status").text();
+    wait_for_text(&format!("{unusable}: node.pem was not issued by any CA in ca.pem"), own_status);
+
+    renew(1);
+    wait_for_no_warning();
+}
+
+#[test]
 fn nodes_get_new_addresses_one_by_one_and_all_at_once() {
     let mut cluster = Cluster::start(3);
     let fresh = |cluster: &Cluster, name: &str| cluster.new_node(name).peer;

@@ -1,5 +1,7 @@
 //! Attention items about a cluster's nodes and backups, each with a next step.
 
+use std::collections::BTreeMap;
+
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
@@ -68,6 +70,8 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     for member in &cluster.members {
         items.extend(disk::items(member).chain(certificates(member, cluster.time)));
     }
+    items.extend(cluster.members.iter().filter_map(unusable_certificates));
+    items.extend(different_cas(cluster));
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
     items.extend(shared_machine(cluster));
@@ -219,6 +223,31 @@ fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     })
 }
 
+fn unusable_certificates(member: &Member) -> Option<AttentionItem> {
+    let error = member.certificates_error.as_ref()?;
+    let text = format!("node {} has unusable certificate files: {error}", member.name);
+    let step = "correct the files and reload the node before you restart any node";
+    Some(warning("certificates_unusable", text).next(step, ""))
+}
+
+fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
+    let mut names_by_site: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for member in &cluster.members {
+        if let Some(site) = &member.certificates_site {
+            names_by_site.entry(site).or_default().push(&member.name);
+        }
+    }
+    if names_by_site.len() < 2 {
+        return None;
+    }
+
+    let groups: Vec<_> =
+        names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
+    let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
+    let step = "give every node certificates from the new CA before you remove the old CA";
+    Some(warning("different_cas", text).next(step, ""))
+}
+
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let good = cluster.backups.as_ref()?.last_good.as_ref();
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
@@ -252,6 +281,24 @@ mod tests {
         assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
         assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
         assert!(certificates(&member, day(102)).expect("an item").text.contains("have expired"));
+    }
+
+    #[test]
+    fn nodes_with_different_cas_are_listed_and_an_unknown_ca_is_ignored() {
+        let text = |sites: [Option<&str>; 3]| {
+            let members = ["n1", "n2", "n3"].into_iter().zip(sites).map(|(name, site)| Member {
+                name: name.into(),
+                certificates_site: site.map(|digit| digit.repeat(64)),
+                ..Member::default()
+            });
+            different_cas(&Cluster { members: members.collect(), ..Cluster::default() }).map(|item| item.text)
+        };
+
+        assert_eq!(text([Some("a"), None, Some("a")]), None);
+        assert_eq!(
+            text([Some("a"), Some("b"), Some("a")]).as_deref(),
+            Some("the nodes have certificates from different CAs: n1, n3 (site aaaaaaaa); n2 (site bbbbbbbb)")
+        );
     }
 
     #[test]

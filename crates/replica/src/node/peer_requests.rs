@@ -222,6 +222,7 @@ impl RequestHandler for PeerRequests {
             PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
             PeerCall::IsOverloaded => PeerReply::IsOverloaded(self.shared.overload.is_current()),
             PeerCall::Machine => PeerReply::Machine(self.shared.machine.clone()),
+            PeerCall::Certificates => PeerReply::Certificates(self.shared.certificates()),
             PeerCall::Obstacles => PeerReply::Obstacles(Obstacles::of(&self.shared, self.shared.node)),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)

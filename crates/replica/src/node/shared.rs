@@ -1,8 +1,8 @@
 //! The state that all tasks of a running replica share.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use openraft::alias::StoredMembershipOf;
@@ -35,7 +35,7 @@ use crate::read::leadership::Followers;
 use crate::read::linearizable::Reads;
 use crate::read::published_state::PublishedState;
 use crate::read::queue_watch::QueueWatch;
-use crate::types::{Member, Phase, TypeConfig};
+use crate::types::{CertificateStatus, Member, Phase, TypeConfig};
 use crate::write::batcher::Proposals;
 use crate::write::pending::PendingProposals;
 
@@ -183,8 +183,8 @@ pub(crate) struct Shared {
     pub raft: OnceLock<Raft>,
     /// Called when the active rules version changes.
     pub on_rules: Option<RulesObserver>,
-    /// The earliest expiry of this node's certificates; see [`crate::Options`].
-    pub certificates_end: Arc<AtomicU64>,
+    /// The state of this node's certificates; see [`crate::Options`].
+    pub certificates: Arc<Mutex<CertificateStatus>>,
 }
 
 impl Shared {
@@ -194,14 +194,16 @@ impl Shared {
         self.raft.get()
     }
 
+    /// Returns the current state of this node's certificates.
+    #[must_use]
+    pub(crate) fn certificates(&self) -> CertificateStatus {
+        self.certificates.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Returns the build information that this node reports to its peers.
     #[must_use]
     pub(crate) fn build(&self) -> Build {
-        Build {
-            certificates_end: self.certificates_end.load(Ordering::Relaxed),
-            disk: self.peer_statuses.own_disk(),
-            ..Build::own()
-        }
+        Build { certificates_end: self.certificates().end, disk: self.peer_statuses.own_disk(), ..Build::own() }
     }
 
     /// Returns true if this node believes that it is the leader.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -44,7 +44,7 @@ use crate::read::linearizable;
 use crate::read::published_state::{PublishedState, Readers};
 use crate::read::queue_watch::QueueWatch;
 use crate::store::{StateDb, StoreError};
-use crate::types::{Member, Phase};
+use crate::types::{CertificateStatus, Member, Phase};
 use crate::write::batcher;
 use crate::write::pending::PendingProposals;
 
@@ -86,8 +86,8 @@ pub struct Options {
     pub on_sync: Option<SyncObserver>,
     /// Called with the active rules version before any result of those rules becomes visible.
     pub on_rules: Option<RulesObserver>,
-    /// The earliest expiry of this node's certificates, in Unix seconds; 0 if unknown.
-    pub certificates_end: Arc<AtomicU64>,
+    /// The state of this node's certificates, which the caller updates when it reloads them.
+    pub certificates: Arc<Mutex<CertificateStatus>>,
     /// Additional peer addresses to try, by node id.
     pub peer_address: BTreeMap<u64, String>,
 }
@@ -205,7 +205,7 @@ pub(crate) async fn start(
         first_zone: first.as_ref().and_then(FirstCommand::zone),
         raft: OnceLock::new(),
         on_rules: options.on_rules.clone(),
-        certificates_end: Arc::clone(&options.certificates_end),
+        certificates: Arc::clone(&options.certificates),
     });
     if !restores {
         shared.members_changed(&position.membership);

@@ -26,7 +26,11 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
         RequestBody::Call(
-            PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::IsOverloaded | PeerCall::Machine,
+            PeerCall::Compare(_)
+            | PeerCall::Includes(_)
+            | PeerCall::IsOverloaded
+            | PeerCall::Machine
+            | PeerCall::Certificates,
         ) => 5,
         RequestBody::Call(PeerCall::Obstacles) => 4,
         RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,

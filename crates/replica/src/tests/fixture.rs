@@ -200,7 +200,7 @@ impl Fixture {
             is_upgraded: false,
             on_sync: None,
             on_rules: None,
-            certificates_end: Arc::default(),
+            certificates: Arc::default(),
             peer_address: BTreeMap::new(),
         };
         let cluster = Cluster::start(options, listener).expect("a thread");

@@ -89,6 +89,20 @@ pub struct Obstacles {
     /// The machine that the node runs on, which it may share with others. Peers ask for this in a separate message.
     #[serde(skip)]
     pub machine: Option<String>,
+    /// The state of the node's certificates. Peers ask for this in a separate message.
+    #[serde(skip)]
+    pub certificates: CertificateStatus,
+}
+
+/// The state of the certificates that a node uses.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// The earliest expiry of the certificates from the cluster's CA, in Unix seconds; 0 if unknown.
+    pub end: u64,
+    /// The site id of the CA that issued them, if the node trusts that CA.
+    pub site: Option<[u8; 32]>,
+    /// The reason why the node could not work with its current files after a restart.
+    pub error: Option<String>,
 }
 
 /// A peer's host name whose lookup is failing or slow.

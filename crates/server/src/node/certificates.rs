@@ -1,19 +1,17 @@
 //! Loads the node's certificates, reloads them on SIGHUP or when their files change, and warns before they expire.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ::metrics::gauge;
 use quartermaster_core::domain::name::{Hash, hex, sha256};
-use quartermaster_replica::durable;
 use quartermaster_replica::identity::{
     CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
     peer_server,
 };
-use quartermaster_replica::metrics;
 use quartermaster_replica::peers::Security;
+use quartermaster_replica::{CertificateStatus, durable, metrics};
 
 use super::NodeError;
 use crate::config::NodeConfig;
@@ -62,8 +60,8 @@ pub(super) struct Certificates {
     pub(super) signer: CurrentSigner,
     /// The content of `ca.pem` when it was last loaded.
     authority: Mutex<String>,
-    /// The earliest expiry time of the node's certificates, in seconds since 1970.
-    pub(super) end: Arc<AtomicU64>,
+    /// What the node reports about its certificates.
+    pub(super) status: Arc<Mutex<CertificateStatus>>,
 }
 
 impl Certificates {
@@ -89,8 +87,8 @@ impl Certificates {
         let signer = CurrentSigner::new(Arc::new(Signer::new(&identity)?));
         let authority = Mutex::new(identity.ca.clone());
         let certificates =
-            Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, end: Arc::default() };
-        certificates.note_end(&identity)?;
+            Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, status: Arc::default() };
+        certificates.publish(&identity)?;
         Ok(certificates)
     }
 
@@ -102,6 +100,7 @@ impl Certificates {
             Ok(()) => tracing::info!("reloaded the peer certificate"),
             Err(error) => {
                 tracing::error!(%error, "cannot reload the peer certificate; the old one stays in use");
+                self.publish_error(error.to_string());
                 if self.own_api.is_none() {
                     return;
                 }
@@ -111,7 +110,10 @@ impl Certificates {
         let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
         match clients.reload(&certificate, &key) {
             Ok(()) => tracing::info!("reloaded the API certificate"),
-            Err(error) => tracing::error!(%error, "cannot reload the API certificate; the old one stays in use"),
+            Err(error) => {
+                tracing::error!(%error, "cannot reload the API certificate; the old one stays in use");
+                self.publish_error(format!("API certificate: {error}"));
+            }
         }
         self.warn();
     }
@@ -134,10 +136,11 @@ impl Certificates {
         }
         self.signer.replace(signer);
         authority.clone_from(&identity.ca);
-        Ok(self.note_end(&identity)?)
+        Ok(self.publish(&identity)?)
     }
 
-    fn note_end(&self, identity: &NodeIdentity) -> Result<(), IdentityError> {
+    /// Updates the metrics and the status after `identity` was loaded. This clears the error of an earlier reload.
+    fn publish(&self, identity: &NodeIdentity) -> Result<(), IdentityError> {
         let end = |pem: &str| expires(pem).map(|seconds| u64::try_from(seconds).unwrap_or_default());
         let mut first = end(&identity.node.certificate)?;
         gauge!(metrics::TLS_EXPIRY, "use" => "peer").set(metrics::value(first));
@@ -146,8 +149,17 @@ impl Certificates {
             gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(api));
             first = first.min(api);
         }
-        self.end.store(first, Ordering::Relaxed);
+
+        // Open connections keep working without the CA, so nothing else would notice this before the next restart.
+        let site = self.signer.site();
+        let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
+
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = CertificateStatus { end: first, site, error };
         Ok(())
+    }
+
+    fn publish_error(&self, error: String) {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).error = Some(error);
     }
 
     /// Reloads after the files have changed and then stayed unchanged for one interval, because a key and its

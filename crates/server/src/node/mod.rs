@@ -353,7 +353,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
         on_rules: Some(Arc::new(need_rules(config.data_dir.clone()))),
-        certificates_end: Arc::clone(&certificates.end),
+        certificates: Arc::clone(&certificates.status),
         peer_address: config.peer_address.clone(),
     }
 }

@@ -108,6 +108,12 @@ pub struct Member {
     /// The earliest expiry time among the node's certificates issued by the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
+    /// The site id of the CA that issued the node's certificates; absent if it is unknown. Reported since version 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificates_site: Option<String>,
+    /// The reason why the node's certificate files are unusable; otherwise absent. Reported since version 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificates_error: Option<String>,
     /// Offset of the node's clock from cluster time in milliseconds, if known; positive if the clock is ahead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,

@@ -31,6 +31,7 @@ impl Obstacles {
                 lacks_backup_folder: !shared.has_backup_folder,
                 is_overloaded: shared.overload.is_current(),
                 machine: shared.machine.clone(),
+                certificates: shared.certificates(),
             };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
@@ -55,13 +56,24 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 async fn poll_peers(shared: &Shared) {
     let ask = |node: u64| async move {
         let call = |call| shared.peers.call(node, call, Instant::now() + POLL_INTERVAL);
-        let (obstacles, overload, machine) =
-            tokio::join!(call(PeerCall::Obstacles), call(PeerCall::IsOverloaded), call(PeerCall::Machine));
-        if let Ok(PeerReply::Obstacles(obstacles)) = obstacles {
-            let is_overloaded = matches!(overload, Ok(PeerReply::IsOverloaded(true)));
-            let machine = if let Ok(PeerReply::Machine(machine)) = machine { machine } else { None };
-            shared.peer_obstacles.lock().insert(node, Obstacles { is_overloaded, machine, ..obstacles });
+        let (obstacles, overload, machine, certificates) = tokio::join!(
+            call(PeerCall::Obstacles),
+            call(PeerCall::IsOverloaded),
+            call(PeerCall::Machine),
+            call(PeerCall::Certificates)
+        );
+        let Ok(PeerReply::Obstacles(mut obstacles)) = obstacles else { return };
+
+        // Older peers support only the first call.
+        obstacles.is_overloaded = matches!(overload, Ok(PeerReply::IsOverloaded(true)));
+        if let Ok(PeerReply::Machine(machine)) = machine {
+            obstacles.machine = machine;
         }
+        if let Ok(PeerReply::Certificates(certificates)) = certificates {
+            obstacles.certificates = certificates;
+        }
+
+        shared.peer_obstacles.lock().insert(node, obstacles);
     };
     loop {
         sleep(POLL_INTERVAL).await;

@@ -181,6 +181,7 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
+            PeerCall::Certificates => PeerReply::Certificates(crate::types::CertificateStatus::default()),
             PeerCall::Machine => PeerReply::Machine(None),
             PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::IsOverloaded => {
                 PeerReply::Obstacles(crate::types::Obstacles::default())

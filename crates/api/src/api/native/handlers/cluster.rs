@@ -226,6 +226,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
             .as_ref()
             .filter(|build| build.certificates_end > 0)
             .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).into()),
+        certificates_site: member.obstacles.certificates.site.map(|site| hex(&site)),
+        certificates_error: member.obstacles.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,
         disk_free_bytes: disk.map(|disk| disk.free_bytes),
