@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from testkit.checks import TIMEOUT_SECONDS, Pending, wait_until
+from testkit.checks import TIMEOUT_SECONDS, Pending, Problem, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import NOON_ZONE, Clock
 from testkit.legacy import local
@@ -118,6 +118,7 @@ class Cluster(Generic[M]):
             member.listen_on(host, ports)
 
         self.start_prepared()
+        wait_until("the journals of all nodes agree", lambda: self.command("journal", "verify"), ignore=(Problem,))
 
     def start_prepared(self) -> None:
         """Starts members that join by themselves, and waits until all of them vote."""
