@@ -18,10 +18,11 @@ from released import exits, pair, questions, rules_8, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import CORRECTED_RELEASES, correct_accounting, correct_defaults, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
-from released.record import seen, shown
+from released.record import scraped_metrics, seen, shown
 
 MAX_DIFFERENCES_SHOWN = 5
 SETTLE_SECONDS = 20
+FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
 FIRST = "f014c14"
 BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
 RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
@@ -69,6 +70,9 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         for one, response in zip(asked, responses, strict=True):
             verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, response))
         endings(verdict, promised["exit_codes"], at)
+        if FLUSH_METRIC in promised["metrics"]:
+            # An optimized build gets here before its first flush, which creates the metric.
+            wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(at))
         surfaces(verdict, promised, seen(at))
         goes_on(verdict, at)
         finalized(verdict, at)

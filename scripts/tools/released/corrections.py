@@ -40,6 +40,9 @@ REWORDED_ERRORS = {
 
 def corrected(one: Question) -> Question:
     """Returns a recorded request with the response that is expected today."""
+    # The first release was built without a revision, but a package reports one.
+    one = json.loads(re.sub(r'("(?:build_)?hash": )"unknown"', rf'\1"{VARIES}"', json.dumps(one)))
+
     if one["status"] >= 400:
         text = json.dumps(one["answer"])
         for old, new in REWORDED_ERRORS.items():

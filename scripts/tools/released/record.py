@@ -9,7 +9,7 @@ from typing import Any
 from testkit.checks import say
 from testkit.client import Client
 from testkit.node import is_first_release, version
-from testkit.web import Response
+from testkit.web import Response, request
 
 from released import exits, history, questions, surface
 from released.compare import VARIES, merged
@@ -57,13 +57,17 @@ def settled(path: str, body: Any) -> Any:
     return body
 
 
+def scraped_metrics(at: Opened) -> dict[str, Any]:
+    """Returns the type and labels of each metric that the node exports."""
+    return surface.metrics(request(at.node.metrics, "GET", "/metrics").text)
+
+
 def seen(at: Opened) -> dict[str, Any]:
     """The surface of a build, after the questions were asked."""
     commands = surface.commands(at.binary)
     document = questions.put(questions.question("/api/v1/openapi.json"), at.node.api, "", at.who()).json()
-    scraped = questions.put(questions.question("/metrics", "nobody", port="metrics"), "", at.node.metrics, at.who()).text
     found = {"openapi": document, "commands": commands, "settings": surface.settings(commands)}
-    return {**found, "metrics": surface.metrics(scraped)}
+    return {**found, "metrics": scraped_metrics(at)}
 
 
 def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
