@@ -150,6 +150,31 @@ fn status_warns_of_certificates_that_would_fail_after_a_restart() {
 }
 
 #[test]
+fn an_api_certificate_with_the_wrong_key_is_reported_and_the_old_one_stays_in_use() {
+    let mut cluster = Cluster::encrypted();
+    let identity = cluster.nodes[0].data.join("identity");
+    let [certificate, key] = ["own.pem", "own-key.pem"].map(|name| cluster.path(name).display().to_string());
+    fs::copy(identity.join("api.pem"), &certificate).unwrap();
+    fs::copy(identity.join("api-key.pem"), &key).unwrap();
+
+    cluster.kill_all();
+    cluster.nodes[0].arguments.extend(["--tls-cert", &certificate, "--tls-key", &key].map(str::to_owned));
+    cluster.start_all();
+    let status = || cluster.run("status --ca operator/ca.pem");
+    wait_for("a healthy node", || status().into_result());
+
+    // Each command opens a new connection, so an answer proves that the old key is still in use.
+    fs::copy(identity.join("node-key.pem"), &key).unwrap();
+    wait_for_text("has unusable certificate files: API certificate", || status().text());
+
+    fs::copy(identity.join("api-key.pem"), &key).unwrap();
+    wait_for("no warning about certificates", || {
+        let text = status().succeeds().text();
+        if text.contains("certificate files") { Err(text) } else { Ok(()) }
+    });
+}
+
+#[test]
 fn nodes_get_new_addresses_one_by_one_and_all_at_once() {
     let mut cluster = Cluster::start(3);
     let fresh = |cluster: &Cluster, name: &str| cluster.new_node(name).peer;
