@@ -41,7 +41,9 @@ pub use read::as_of;
 pub use read::published_state::Readers;
 pub use read::view::View;
 pub use store::durable;
-pub use types::{CertificateStatus, Consistency, NodeHealth, Obstacles, Page, PageBack, Phase, ShortPast, Unavailable};
+pub use types::{
+    CertificateStatus, Consistency, NodeDetails, NodeHealth, Obstacles, Page, PageBack, Phase, ShortPast, Unavailable,
+};
 pub use write::reply::Reply;
 
 /// Discards a result that does not matter, such as that of a send whose receiver may be gone.

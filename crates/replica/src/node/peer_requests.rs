@@ -21,7 +21,7 @@ use crate::peers::messages::{
 };
 use crate::peers::{RequestHandler, Stopped};
 use crate::read::leadership;
-use crate::types::{DeltaBase, NodeHealth, Obstacles, Phase, SnapshotFiles, TypeConfig};
+use crate::types::{DeltaBase, NodeDetails, NodeHealth, Obstacles, Phase, SnapshotFiles, TypeConfig};
 use crate::write::batcher::Attempt;
 
 /// The handler of peer requests.
@@ -220,9 +220,7 @@ impl RequestHandler for PeerRequests {
             }
             PeerCall::Build => PeerReply::Build(self.shared.build()),
             PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
-            PeerCall::IsOverloaded => PeerReply::IsOverloaded(self.shared.overload.is_current()),
-            PeerCall::Machine => PeerReply::Machine(self.shared.machine.clone()),
-            PeerCall::Certificates => PeerReply::Certificates(self.shared.certificates()),
+            PeerCall::Details => PeerReply::Details(NodeDetails::own(&self.shared)),
             PeerCall::Obstacles => PeerReply::Obstacles(Obstacles::of(&self.shared, self.shared.node)),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)

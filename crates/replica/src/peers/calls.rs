@@ -25,13 +25,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Returns the oldest message set that contains the request.
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
-        RequestBody::Call(
-            PeerCall::Compare(_)
-            | PeerCall::Includes(_)
-            | PeerCall::IsOverloaded
-            | PeerCall::Machine
-            | PeerCall::Certificates,
-        ) => 5,
+        RequestBody::Call(PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::Details) => 5,
         RequestBody::Call(PeerCall::Obstacles) => 4,
         RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,
         RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,

@@ -12,7 +12,7 @@ use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 
 pub use super::history::{Applied, Summary};
-use crate::types::{CertificateStatus, DeltaBase, Member, NodeHealth, Obstacles, TypeConfig, encoding};
+use crate::types::{DeltaBase, Member, NodeDetails, NodeHealth, Obstacles, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
@@ -23,9 +23,9 @@ pub const WIRE_FORMAT: u8 = 1;
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
 /// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership, except on a connection for joining
-/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::IsOverloaded`], [`PeerCall::Machine`],
-///   [`PeerCall::Certificates`] and [`SnapshotPart::BeginDelta`]. The greeting ends with a [`Summary`] from each side,
-///   and the receiver of a snapshot begins with [`SnapshotAnswer::Base`]
+/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::Details`] and [`SnapshotPart::BeginDelta`]. The
+///   greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
+///   [`SnapshotAnswer::Base`]
 pub const NEWEST_MESSAGES: u8 = 5;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
 /// rejection.
@@ -171,12 +171,8 @@ pub enum PeerCall {
     Compare(Box<Summary>),
     /// Asks whether the receiver's history passes through this position. Response: [`PeerReply::Includes`].
     Includes(Box<Applied>),
-    /// Asks whether the receiver has recently turned clients away. Response: [`PeerReply::IsOverloaded`].
-    IsOverloaded,
-    /// Asks which machine the receiver runs on. Response: [`PeerReply::Machine`].
-    Machine,
-    /// Requests the state of the receiver's certificates. Response: [`PeerReply::Certificates`].
-    Certificates,
+    /// Requests the receiver's load, machine and certificate status. Response: [`PeerReply::Details`].
+    Details,
 }
 
 /// A membership change requested by an operator. New variants must be added at the end.
@@ -209,9 +205,7 @@ impl fmt::Debug for PeerCall {
             PeerCall::Status => f.write_str("Status"),
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
-            PeerCall::IsOverloaded => f.write_str("IsOverloaded"),
-            PeerCall::Machine => f.write_str("Machine"),
-            PeerCall::Certificates => f.write_str("Certificates"),
+            PeerCall::Details => f.write_str("Details"),
             PeerCall::Obstacles => f.write_str("Obstacles"),
             PeerCall::Compare(summary) => write!(f, "Compare(record {})", summary.applied.seq),
             PeerCall::Includes(applied) => write!(f, "Includes(record {})", applied.seq),
@@ -263,12 +257,8 @@ pub enum PeerReply {
     Compared(Box<Summary>),
     /// True if the peer's history is known to pass through the position.
     Includes(bool),
-    /// True if the peer has recently turned clients away.
-    IsOverloaded(bool),
-    /// The name of the peer's machine, if it is configured.
-    Machine(Option<String>),
-    /// The state of the peer's certificates.
-    Certificates(CertificateStatus),
+    /// The peer's load, machine and certificate status.
+    Details(NodeDetails),
 }
 
 /// The build that a node runs, its certificate expiry and its disk usage.
@@ -364,23 +354,10 @@ pub enum RequestBody {
 impl RequestBody {
     /// Returns true if the request is allowed between nodes whose histories conflict.
     pub(super) const fn is_diagnostic(&self) -> bool {
-        use PeerCall::{
-            Acknowledged, Build, Certificates, Compare, Health, Includes, IsOverloaded, Machine, Obstacles, Status,
-        };
+        use PeerCall::{Acknowledged, Build, Compare, Details, Health, Includes, Obstacles, Status};
         matches!(
             self,
-            RequestBody::Call(
-                Acknowledged
-                    | Build
-                    | Certificates
-                    | Compare(_)
-                    | Health
-                    | Includes(_)
-                    | IsOverloaded
-                    | Machine
-                    | Obstacles
-                    | Status
-            )
+            RequestBody::Call(Acknowledged | Build | Compare(_) | Details | Health | Includes(_) | Obstacles | Status)
         )
     }
 }

@@ -83,14 +83,19 @@ pub struct Obstacles {
     pub room: Room,
     /// True if the node has no `backup_folder`, and therefore never makes scheduled backups.
     pub lacks_backup_folder: bool,
-    /// True if the node has turned clients away within the last minute. Peers ask for this in a separate message.
+    /// Sent in a separate message, because the encoding of this type is released.
     #[serde(skip)]
+    pub details: NodeDetails,
+}
+
+/// What a node reports about its load, its machine and its certificates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeDetails {
+    /// True if the node has turned clients away within the last minute.
     pub is_overloaded: bool,
-    /// The machine that the node runs on, which it may share with others. Peers ask for this in a separate message.
-    #[serde(skip)]
+    /// The machine that the node runs on, which it may share with others.
     pub machine: Option<String>,
-    /// The state of the node's certificates. Peers ask for this in a separate message.
-    #[serde(skip)]
+    /// The state of the node's certificates.
     pub certificates: CertificateStatus,
 }
 

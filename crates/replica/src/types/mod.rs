@@ -6,7 +6,7 @@ mod phase;
 mod raft;
 mod request;
 
-pub use health::{CertificateStatus, FillsUp, LookupProblem, NodeHealth, Obstacles, Room, ShortPast};
+pub use health::{CertificateStatus, FillsUp, LookupProblem, NodeDetails, NodeHealth, Obstacles, Room, ShortPast};
 pub use phase::Phase;
 pub use raft::{Batch, DeltaBase, DeltaSource, Member, SnapshotFiles, TypeConfig};
 pub(crate) use raft::{OwnedDir, remove_snapshot};

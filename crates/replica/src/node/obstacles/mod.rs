@@ -13,8 +13,9 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::node::shared::Shared;
+use crate::peers::CallFailed;
 use crate::peers::messages::{PeerCall, PeerReply};
-use crate::types::Obstacles;
+use crate::types::{NodeDetails, Obstacles};
 
 /// Interval at which peers are asked for their obstacles; also the timeout of such a request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,12 +30,21 @@ impl Obstacles {
                 lookups: addresses::problems(shared),
                 room,
                 lacks_backup_folder: !shared.has_backup_folder,
-                is_overloaded: shared.overload.is_current(),
-                machine: shared.machine.clone(),
-                certificates: shared.certificates(),
+                details: NodeDetails::own(shared),
             };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
+    }
+}
+
+impl NodeDetails {
+    /// Returns the details of this node.
+    pub(crate) fn own(shared: &Shared) -> NodeDetails {
+        NodeDetails {
+            is_overloaded: shared.overload.is_current(),
+            machine: shared.machine.clone(),
+            certificates: shared.certificates(),
+        }
     }
 }
 
@@ -54,31 +64,53 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 async fn poll_peers(shared: &Shared) {
-    let ask = |node: u64| async move {
-        let call = |call| shared.peers.call(node, call, Instant::now() + POLL_INTERVAL);
-        let (obstacles, overload, machine, certificates) = tokio::join!(
-            call(PeerCall::Obstacles),
-            call(PeerCall::IsOverloaded),
-            call(PeerCall::Machine),
-            call(PeerCall::Certificates)
-        );
-        let Ok(PeerReply::Obstacles(mut obstacles)) = obstacles else { return };
-
-        // Older peers support only the first call.
-        obstacles.is_overloaded = matches!(overload, Ok(PeerReply::IsOverloaded(true)));
-        if let Ok(PeerReply::Machine(machine)) = machine {
-            obstacles.machine = machine;
-        }
-        if let Ok(PeerReply::Certificates(certificates)) = certificates {
-            obstacles.certificates = certificates;
-        }
-
-        shared.peer_obstacles.lock().insert(node, obstacles);
-    };
     loop {
         sleep(POLL_INTERVAL).await;
         let live = shared.peer_statuses.live();
         shared.peer_obstacles.lock().retain(|node, _| live.contains(node));
-        join_all(live.into_iter().map(ask)).await;
+        join_all(live.into_iter().map(|node| poll_peer(shared, node))).await;
+    }
+}
+
+async fn poll_peer(shared: &Shared, node: u64) {
+    let call = |call| shared.peers.call(node, call, Instant::now() + POLL_INTERVAL);
+    let (obstacles, details) = tokio::join!(call(PeerCall::Obstacles), call(PeerCall::Details));
+
+    if let Some(obstacles) = combine(obstacles, details) {
+        shared.peer_obstacles.lock().insert(node, obstacles);
+    }
+}
+
+/// Combines a peer's two replies. Returns `None` if one is missing, so that a late reply does not clear a warning.
+fn combine(obstacles: Result<PeerReply, CallFailed>, details: Result<PeerReply, CallFailed>) -> Option<Obstacles> {
+    let Ok(PeerReply::Obstacles(obstacles)) = obstacles else { return None };
+
+    match details {
+        Ok(PeerReply::Details(details)) => Some(Obstacles { details, ..obstacles }),
+        // The call is never sent to a peer whose build does not support it.
+        Err(CallFailed::Unreachable { .. }) => Some(obstacles),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn combine_with_busy(details: Result<PeerReply, CallFailed>) -> Option<(bool, bool)> {
+        let busy = PeerReply::Obstacles(Obstacles { is_busy: true, ..Obstacles::default() });
+        combine(Ok(busy), details).map(|obstacles| (obstacles.is_busy, obstacles.details.is_overloaded))
+    }
+
+    #[test]
+    fn details_are_optional_only_if_the_call_was_not_sent() {
+        let overloaded = PeerReply::Details(NodeDetails { is_overloaded: true, ..NodeDetails::default() });
+        assert_eq!(combine_with_busy(Ok(overloaded)), Some((true, true)));
+
+        let not_sent = CallFailed::Unreachable { node: 2, reason: String::new() };
+        assert_eq!(combine_with_busy(Err(not_sent)), Some((true, false)));
+
+        assert_eq!(combine_with_busy(Err(CallFailed::Deadline { node: 2 })), None);
+        assert_eq!(combine_with_busy(Err(CallFailed::Lost { node: 2, reason: String::new() })), None);
     }
 }

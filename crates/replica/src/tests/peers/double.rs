@@ -181,9 +181,8 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
-            PeerCall::Certificates => PeerReply::Certificates(crate::types::CertificateStatus::default()),
-            PeerCall::Machine => PeerReply::Machine(None),
-            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::IsOverloaded => {
+            PeerCall::Details => PeerReply::Details(crate::types::NodeDetails::default()),
+            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) => {
                 PeerReply::Obstacles(crate::types::Obstacles::default())
             }
             PeerCall::Health => PeerReply::Health(crate::types::NodeHealth::default()),

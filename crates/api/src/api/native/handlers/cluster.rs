@@ -226,8 +226,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
             .as_ref()
             .filter(|build| build.certificates_end > 0)
             .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).into()),
-        certificates_site: member.obstacles.certificates.site.map(|site| hex(&site)),
-        certificates_error: member.obstacles.certificates.error.clone(),
+        certificates_site: member.obstacles.details.certificates.site.map(|site| hex(&site)),
+        certificates_error: member.obstacles.details.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,
         disk_free_bytes: disk.map(|disk| disk.free_bytes),
@@ -236,8 +236,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         sync_us: health.and_then(|health| health.sync).map(micros),
         takes_writes: health.map(|health| health.takes_writes),
         busy: member.obstacles.is_busy,
-        overloaded: member.obstacles.is_overloaded,
-        machine: member.obstacles.machine.clone(),
+        overloaded: member.obstacles.details.is_overloaded,
+        machine: member.obstacles.details.machine.clone(),
         lookup_problems: (member.obstacles.lookups.iter().cloned())
             .map(|lookup| schema::LookupProblem {
                 host: lookup.host,
