@@ -370,7 +370,7 @@ impl Loader {
             }
             (Chunk::End, Some(state), false) => {
                 // Derived data is not stored. It depends on several chunks, so it is rebuilt after the last one.
-                Arc::make_mut(&mut state.seats).finish_loading();
+                Arc::make_mut(&mut state.seats).finish_loading(state.rules);
                 state.accounts.seats_taken = license::count_taken_seats(state);
                 state.pools.patterns = Patterns::of(&state.pools.by_slave);
                 state.pools.violating = warning::violating_pools(state);

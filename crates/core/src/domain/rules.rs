@@ -176,6 +176,8 @@ predicates! {
         has_surveys,
         /// Demand, worker time and lost days are recorded, and usage by index is archived.
         records_demand,
+        /// Clients that began to wait while their seat type had no workers get workers once a license adds some.
+        gives_workers_to_waiting_clients,
         /// The usage of a day can be adjusted.
         has_adjustments,
     }

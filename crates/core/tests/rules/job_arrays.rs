@@ -1,11 +1,13 @@
-//! Long queues of one account.
+//! Long queues of one account, and changes of the licenses while its jobs wait.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, queue};
 use quartermaster_core::domain::state::{RULES_8, RULES_9};
-use quartermaster_testkit::world::World;
+use quartermaster_testkit::invariants;
+use quartermaster_testkit::world::{World, seats};
 
 use crate::seat_outages::{is_done, with_seats};
 use crate::seat_tokens::holder;
@@ -34,6 +36,53 @@ fn an_account_can_queue_an_array_but_cannot_fill_the_queue() {
         assert!(matches!(join_queue(&mut world, "batch"), Outcome::Refused(Refusal::TooMany { .. })));
         assert!(is_done(&join_queue(&mut world, "admin")));
     }
+}
+
+#[test]
+fn waiting_jobs_get_the_workers_that_a_new_license_adds() {
+    // One job holds the only seat, and three are waiting. The new license adds three seats.
+    for (rules, can_choose_workers, added_workers, expected) in [
+        (RULES_8, true, 2, vec![0, 0, 0, 0]),
+        (RULES_9, true, 0, vec![0, 0, 0, 0]),
+        // The last job keeps waiting, because no worker is left for it.
+        (RULES_9, true, 2, vec![0, 1, 1]),
+        (RULES_9, false, 8, vec![0, 2, 2, 2]),
+    ] {
+        let mut world = with_seats(rules, 1);
+        for _ in 0..4 {
+            assert!(is_done(&join_queue(&mut world, "admin")));
+        }
+
+        let mut license = seats("more", "review", 3, added_workers);
+        let [Term::Seats(grant)] = license.terms.as_mut_slice() else { panic!("the license grants seats") };
+        grant.can_choose_workers = can_choose_workers;
+        assert!(is_done(&world.run(world.admin(), Command::InstallLicense(Box::new(license)))));
+
+        let state = &world.ledger.state;
+        let workers: Vec<u64> = state.seats.sessions.values().map(|session| session.workers).collect();
+        assert_eq!(workers, expected, "rules {rules}, {added_workers} workers");
+        assert_eq!(state.seats.queue_entries.len(), 4 - expected.len());
+        invariants::check(state);
+    }
+}
+
+#[test]
+fn waiting_jobs_are_still_served_after_the_added_workers_are_gone() {
+    let mut world = with_seats(RULES_9, 1);
+    for _ in 0..4 {
+        assert!(is_done(&join_queue(&mut world, "admin")));
+    }
+
+    let license = seats("more", "review", 1, 1);
+    let remove = Command::RemoveLicense { license: license.id };
+    assert!(is_done(&world.run(world.admin(), Command::InstallLicense(Box::new(license)))));
+    assert!(is_done(&world.run(world.admin(), remove)));
+    assert_eq!(world.ledger.state.seats.queue_entries.len(), 2);
+
+    for id in [1, 2] {
+        assert!(is_done(&world.run(world.admin(), Command::Seat(SeatCommand::Return { id }))));
+    }
+    assert_eq!(world.ledger.state.seats.sessions.keys().collect::<Vec<_>>(), [&3]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::projection;
 use quartermaster_testkit::history::run;
@@ -172,7 +173,8 @@ impl Holdings {
         match event {
             SeatEvent::Taken { session, hash } => {
                 let queued = self.waiting.remove(&session.id);
-                assert_eq!(queued.is_some(), !self.seen.insert(session.id), "an id is given once");
+                let has_waited = queued.is_some();
+                assert_eq!(has_waited, !self.seen.insert(session.id), "an id is given once");
                 if let Some((seat_type, rank)) = queued
                     && session.reservation.is_none()
                 {
@@ -181,7 +183,10 @@ impl Holdings {
                     });
                     assert!(!passed, "somebody in the queue was passed over for {}", session.id);
                 }
-                if let Some(kind) = after.seats.types.get(&session.seat_type) {
+                // Older rules give no workers to a client that began to wait while its type had none.
+                if let Some(kind) = after.seats.types.get(&session.seat_type)
+                    && (!has_waited || after.rules.gives_workers_to_waiting_clients())
+                {
                     assert!(session.workers > 0 || kind.workers == 0, "a seat with workers has at least one");
                 }
                 if let Some(hash) = hash {

@@ -7,6 +7,8 @@ pub mod restore;
 pub mod settings;
 pub mod time;
 
+use std::sync::Arc;
+
 use node::NodeAddress;
 use serde::{Deserialize, Serialize};
 use settings::Settings;
@@ -161,6 +163,9 @@ pub(super) fn upgraded(state: &mut State, rules: u32) {
     }
     if rules.needs_seat_evidence() && !before.needs_seat_evidence() {
         super::seat::evidence::adopt(state);
+    }
+    if rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients() {
+        Arc::make_mut(&mut state.seats).adopt_rules(rules);
     }
 }
 

@@ -439,8 +439,15 @@ impl Seats {
     }
 
     /// Computes the sessions by host and which queues can advance, once all chunks of a checkpoint are loaded.
-    pub(in crate::domain) fn finish_loading(&mut self) {
+    pub(in crate::domain) fn finish_loading(&mut self, rules: u32) {
         binding::index_sessions(self);
+        self.adopt_rules(rules);
+    }
+
+    /// Computes which queues can advance under these rules.
+    pub(in crate::domain) fn adopt_rules(&mut self, rules: u32) {
+        self.gives_workers_to_waiting_clients = rules.gives_workers_to_waiting_clients();
+
         let waited_for: Vec<Name> =
             self.tallies.iter().filter(|(_, tally)| tally.waiting > 0).map(|(name, _)| name.clone()).collect();
         for seat_type in &waited_for {

@@ -6,7 +6,8 @@
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, apply, bound_queue, checkout};
+use super::types::SeatType;
+use super::{Need, QueueEntry, Session, apply, bound_queue, checkout};
 use crate::domain::event::Event;
 use crate::domain::name::Name;
 use crate::domain::state::State;
@@ -46,7 +47,8 @@ pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatE
 
     for id in ids {
         let Some(entry) = seats.queue_entries.get(&id) else { continue };
-        if let Ok(allocation) = checkout::allocate(seats, definition, &entry.principals, entry.need, now) {
+        let need = current_need(seats, definition, entry);
+        if let Ok(allocation) = checkout::allocate(seats, definition, &entry.principals, need, now) {
             return Some(SeatEvent::Taken { session: Box::new(granted(seats, entry, allocation, now)), hash: None });
         }
         if !can_be_passed && entry.need.least > checkout::max_workers(seats, definition) {
@@ -54,6 +56,17 @@ pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatE
         }
     }
     None
+}
+
+/// Returns the workers that an entry needs now. If it was queued while its type had no workers, that is the default for
+/// a new checkout. The entry itself is not changed, so it can still be served if the type loses its workers again.
+fn current_need(seats: &Seats, definition: &SeatType, entry: &QueueEntry) -> Need {
+    if entry.need.most > 0 || definition.workers == 0 || !seats.gives_workers_to_waiting_clients {
+        return entry.need;
+    }
+
+    let workers = if definition.can_choose_workers { 1 } else { definition.fixed_workers() };
+    Need { least: workers, most: workers }
 }
 
 /// Returns the first entry of the whole queue, and the first one for each reservation with seats left.

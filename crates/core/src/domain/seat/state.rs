@@ -102,6 +102,8 @@ pub struct Seats {
     pub tokens: Map<u64, u64>,
     /// Types whose queue can advance now.
     pub ready: Set<Name>,
+    /// The value of this predicate under the active rules. It is copied here because `ready` depends on it.
+    pub gives_workers_to_waiting_clients: bool,
 }
 
 impl Seats {
