@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use quartermaster_testkit::{Response, exchange, wait_for};
@@ -18,18 +19,21 @@ fn basic() -> String {
     format!("Authorization: Basic {secret}\r\n")
 }
 
-/// One request at one node; sent again while the node has no leader.
+/// Sends a request to one node, and retries it while the node is unavailable or times out.
 fn request(cluster: &Cluster, node: usize, method: &str, path: &str, form: &str) -> Response {
     let headers = format!("Authorization: Splunk {}\r\n", cluster.token);
     request_with(cluster, node, &headers, (method, path, form))
 }
 
 fn request_with(cluster: &Cluster, node: usize, headers: &str, (method, path, form): (&str, &str, &str)) -> Response {
+    // A write that has timed out may still be applied, so only a key makes it safe to retry.
+    static NEXT_KEY: AtomicUsize = AtomicUsize::new(0);
+    let headers = format!("{headers}Idempotency-Key: {}\r\n", NEXT_KEY.fetch_add(1, Ordering::Relaxed));
+
     wait_for(&format!("{method} {path}"), || {
-        let response = exchange(cluster.nodes[node].api, method, path, headers, form.as_bytes());
+        let response = exchange(cluster.nodes[node].api, method, path, &headers, form.as_bytes());
         let response = response.map_err(|error| error.to_string())?;
-        let can_retry = response.status == 503 || (response.status == 504 && method == "GET");
-        if can_retry { Err(format!("{response:?}")) } else { Ok(response) }
+        if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response) }
     })
 }
 
@@ -77,6 +81,24 @@ fn the_vendors_ansible_role_activates_free_through_any_node() {
     let info = request_with(&cluster, 1, &headers, ("GET", "/services/server/info?output_mode=json", ""));
     let roles = content(&info)["server_roles"].to_string();
     assert!(roles.contains("license_master") && content(&info)["isFree"] == Value::Bool(true), "{info:?}");
+}
+
+/// The retries of the other tests depend on this.
+#[test]
+fn a_write_that_is_repeated_with_its_idempotency_key_is_applied_once() {
+    let cluster = Cluster::start(1);
+    cluster.install(&cluster.signed_license("1GB"));
+    let post = |key: &str, path: &str, form: &str| {
+        let headers = format!("Authorization: Splunk {}\r\nIdempotency-Key: {key}\r\n", cluster.token);
+        exchange(cluster.nodes[0].api, "POST", path, &headers, form.as_bytes()).expect("a response").status
+    };
+    let create = |key| post(key, "/services/licenser/pools", "name=web&quota=1MB&stack_id=enterprise");
+    let pool = "/services/licenser/pools/web?output_mode=json";
+
+    assert_eq!([create("create"), create("create")], [201, 201]);
+    let edits = [("first", "quota=1KB"), ("second", "quota=2KB"), ("first", "quota=1KB")];
+    assert_eq!(edits.map(|(key, form)| post(key, pool, form)), [200; 3]);
+    assert_eq!(content(&request(&cluster, 0, "GET", pool, ""))["quota"], 2048);
 }
 
 /// How many edit at once.
