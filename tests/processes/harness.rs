@@ -226,7 +226,7 @@ impl Cluster {
     pub(crate) fn get(&self, index: usize, path: &str) -> Value {
         wait_for(&format!("GET {path} at {}", self.nodes[index].name), || {
             let response = self.request(index, "GET", path, b"")?;
-            if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
+            if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response) }
         })
         .expect_ok(path)
     }
