@@ -9,6 +9,9 @@ use quartermaster_console::Manual;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Makes cargo link this binary again when `scripts/setup` selects another build of RocksDB.
+const _: Option<&str> = option_env!("QM_ROCKSDB_LINKED");
+
 macro_rules! pages {
     ($($path:literal)*) => { &[$(($path, include_str!(concat!("../docs/", $path)))),*] };
 }
