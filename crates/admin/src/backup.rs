@@ -90,7 +90,9 @@ impl ServerCommand for Backup {
             BackupCommand::Verify { file } => {
                 let authority = context.client.ca_text()?;
                 let is_signed = authority.is_some();
-                let head = verify(&file, &file, authority).await?;
+                let Verified { head, loaded } = verify(&file, &file, authority).await?;
+                loaded.map_err(|error| invalid(&file, error))?;
+
                 context.out.one(&head_json(&head), &HEAD)?;
                 context.out.say(if is_signed {
                     "the backup is intact, can be loaded, and was signed by a node with a certificate from this CA"
@@ -113,19 +115,28 @@ impl Save {
         let expected = download.number("quartermaster-backup-bytes");
         part.check_room_for_backup(expected.unwrap_or(0))?;
         let bytes = part.fill(expected, download).await?;
-        let head = verify(&part.path, file, authority).await?;
+
+        let Verified { head, loaded } = verify(&part.path, file, authority).await?;
         part.keep()?;
+        if let Err(error) = &loaded {
+            print::say(&print::plain(&format!(
+                "warning: the checksums are correct, but the state and the journal were not verified: {error}; \
+                 upgrade quartermaster on this host, and run `quartermaster backup verify` on the file"
+            )));
+        }
+
         let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
         match client.record_backup(&saved).await {
             Ok(()) => {}
             Err(error) => context
                 .out
-                .say(&format!("warning: the backup is valid, but could not be recorded in the cluster: {error}")),
+                .say(&format!("warning: the backup was saved, but could not be recorded in the cluster: {error}")),
         }
-        let output = json!({ "file": file, "bytes": bytes, "backup": head_json(&head) });
+        let output = json!({ "file": file, "bytes": bytes, "verified": loaded.is_ok(), "backup": head_json(&head) });
         context.out.either(&output, || {
             let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
-            format!("saved and verified: record {} of {}, {size}\n", head.seq, head.cluster)
+            let result = if loaded.is_ok() { "saved and verified" } else { "saved" };
+            format!("{result}: record {} of {}, {size}\n", head.seq, head.cluster)
         })
     }
 }
@@ -144,6 +155,8 @@ pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
     match error {
         BackupError::Write(_) => Failure::usage(format!("cannot unpack {file}: {why}")),
         BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
+        BackupError::Newer { .. } => Failure::refused(format!("{file}: {why}"))
+            .hint("the backup's checksums are correct; upgrade quartermaster on this host to verify or restore it"),
         BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
             "--ca must contain the cluster's CA at the time of the backup: if the CA was replaced, use ca.pem from the \
                  old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's CA file",
@@ -177,17 +190,32 @@ impl Drop for WorkDir {
     }
 }
 
+/// A backup whose checksums and signature are correct.
+struct Verified {
+    head: Head,
+    /// An error if the backup is too new for this build to load.
+    loaded: Result<(), BackupError>,
+}
+
 /// Verifies a backup by unpacking and loading it; errors refer to it as `name`. It is unpacked next to `file`, where it
 /// is most likely to fit, or in the system's temporary directory if that fails.
-async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Head, Failure> {
+async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Verified, Failure> {
     let (file, name) = (file.to_owned(), name.to_owned());
     blocking(move || {
         let check = |within: &Path, opened| {
             let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
             let dir = work.path.join("state");
             let contents = unpack(opened, &dir, authority.as_deref(), Keep::ReserveAndCheckpoint)?;
-            load(&dir, &contents.head)?;
-            if contents.is_exact { Ok(contents.head) } else { Err(BackupError::Changed(NOT_EXACT.to_owned())) }
+            let loaded = match load(&dir, &contents.head) {
+                Ok(_state) => Ok(()),
+                Err(error @ BackupError::Newer { .. }) => Err(error),
+                Err(error) => return Err(error),
+            };
+
+            if !contents.is_exact {
+                return Err(BackupError::Changed(NOT_EXACT.to_owned()));
+            }
+            Ok(Verified { head: contents.head, loaded })
         };
         let checked = match check(files::parent(&file), files::open(&file)?) {
             Err(BackupError::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),

@@ -15,7 +15,7 @@ mod write;
 use std::io;
 
 use quartermaster_core::domain::name::{Hash, hex};
-use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
 pub use quartermaster_replica::StartError;
 pub use quartermaster_replica::offline::{Survivor, load_survivor, make_log, write_first_command};
 pub use read::{BackupError, Contents, check, head, unpack};
@@ -23,7 +23,9 @@ use serde::{Deserialize, Serialize};
 use tar::{EntryType, Header};
 pub use write::write;
 
-/// The format that is written and read.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The format of the archive around the database. Older versions of `backup save` must be able to verify its checksums,
+/// so it can only gain fields in `backup.json` and files in `state/`.
 const FORMAT: u32 = 1;
 const HEAD: &str = "backup.json";
 const STATE: &str = "state/";
@@ -85,7 +87,7 @@ impl Head {
             cluster_id: state.cluster_id.to_string(),
             cluster: state.cluster_name.to_string(),
             node,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: VERSION.to_owned(),
             rules: state.rules,
             seq: 0,
             digest: String::new(),
@@ -100,6 +102,13 @@ impl Head {
     #[must_use]
     pub fn at(self, seq: u64, digest: &Hash) -> Head {
         Head { seq, digest: hex(digest), ..self }
+    }
+
+    /// Returns true if the backup comes from a newer version than this build.
+    fn is_newer(&self) -> bool {
+        let numbers =
+            |version: &str| version.split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect::<Vec<u64>>();
+        self.rules > NEWEST_RULES || numbers(&self.version) > numbers(VERSION)
     }
 }
 

@@ -15,7 +15,7 @@ use quartermaster_replica::identity::{PeerName, check_dates, verify_by_node, ver
 use quartermaster_replica::offline;
 use serde::de::DeserializeOwned;
 
-use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
+use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, VERSION, header, pretty};
 
 /// Size of the read buffer.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -37,6 +37,14 @@ pub enum BackupError {
     /// The backup is intact, but was signed under a different CA.
     #[error("the backup was not signed by a node with a certificate from this CA: {0}")]
     OtherAuthority(String),
+    /// The files match their checksums, but a newer version wrote them, and this build cannot load them.
+    #[error("this command is version {VERSION}, and cannot load a backup of version {version} with rules {rules}")]
+    Newer {
+        /// The version of the node that created the backup.
+        version: String,
+        /// The cluster's rules version.
+        rules: u32,
+    },
 }
 
 impl From<io::Error> for BackupError {
@@ -139,7 +147,14 @@ pub fn unpack(
 /// # Errors
 /// Fails if a node could not start from the database, or it does not match `head`.
 pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
-    let (state, verified) = offline::check(dir, seen).map_err(changed)?;
+    let (state, verified) = offline::check(dir, seen).map_err(|error| {
+        // To this build, data in a newer format looks the same as damaged data.
+        if head.is_newer() {
+            BackupError::Newer { version: head.version.clone(), rules: head.rules }
+        } else {
+            changed(error)
+        }
+    })?;
     if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
         || state.cluster_id != head.cluster_id
     {
