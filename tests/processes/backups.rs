@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
-use quartermaster_testkit::{Command, TIMEOUT, wait_for, wait_for_text};
+use quartermaster_testkit::{Command, TIMEOUT, require, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
 use crate::agent_process::Agent;
@@ -208,6 +208,8 @@ fn a_backup_requires_the_permissions_for_all_its_content() {
 
 #[test]
 fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
+    require!(Faketime);
+
     let mut cluster = Cluster::licensed(1);
     let folder = cluster.path("share/backups");
     cluster.nodes[0].kill();
@@ -234,6 +236,8 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
 
 #[test]
 fn scheduled_backups_run_and_failures_are_reported() {
+    require!(Faketime);
+
     let mut cluster = Cluster::licensed(1);
     let folder = cluster.path("backups");
     fs::create_dir(&folder).expect("made");

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::{Command, Output, temp_dir, wait_for};
+use quartermaster_testkit::{Command, Output, require, temp_dir, wait_for};
 
-use crate::formation::HOSTS;
 use crate::harness::Cluster;
 use crate::node::quartermaster;
 use crate::prepared::{lose_disk, prepare, prepared_with};
+use crate::self_formed_cluster::HOSTS;
 
 const BALANCER: &str = "licenses.example";
 
@@ -49,6 +49,8 @@ fn prepare_again(cluster: &Cluster, index: usize, flags: &str) -> (String, Vec<S
 
 #[test]
 fn offline_renewals_keep_names_until_they_are_removed() {
+    require!(Program("openssl"));
+
     let cluster = prepared_with(&format!("{} {} --host {BALANCER}", HOSTS[0], HOSTS[1]));
     assert_eq!(cert(&cluster, "operator", "2", "--host alias.example").1, ["alias.example", BALANCER]);
     assert_eq!(cert(&cluster, "operator", "1", "").1, [BALANCER]);
@@ -70,6 +72,8 @@ fn offline_renewals_keep_names_until_they_are_removed() {
 
 #[test]
 fn replaced_and_restored_nodes_keep_their_names() {
+    require!(Program("openssl"));
+
     let mut cluster = prepared_with(&format!("{} --host {BALANCER}", HOSTS.join(" ")));
     cluster.start_all();
     cluster.wait_until_formed();
@@ -94,6 +98,8 @@ fn replaced_and_restored_nodes_keep_their_names() {
 /// Versions before 0.4 write no `hosts.toml`.
 #[test]
 fn names_are_read_from_running_nodes_if_none_are_recorded() {
+    require!(Program("openssl"));
+
     let mut cluster = prepared_with(&format!("{} --host {BALANCER}", HOSTS.join(" ")));
     cluster.start_all();
     cluster.wait_until_formed();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quartermaster_testkit::wait_for_text;
 
 use crate::harness::Cluster;
-use crate::names::{name_servers, restart_and_write, set_lookups};
+use crate::name_lookups::{name_servers, restart_and_write, set_lookups};
 use crate::slow_link::SlowLink;
 
 /// Listens on this port of 127.0.0.2, but never responds.

@@ -4,7 +4,9 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use quartermaster_testkit::{Command, MockServer, Reaction, assert_contains, free_address, skip, temp_dir, wait_for};
+use quartermaster_testkit::{
+    Command, MockServer, Reaction, assert_contains, free_address, require, skip, temp_dir, wait_for,
+};
 
 use crate::harness::{ADMIN, Cluster};
 use crate::node::{BINARY, quartermaster};
@@ -220,6 +222,8 @@ fn a_first_login_under_sudo_creates_files_that_the_user_owns() {
 
 #[test]
 fn a_server_name_replaces_the_host_and_is_saved_with_the_login() {
+    require!(Program("openssl"));
+
     let mut cluster = Cluster::encrypted();
     let home = &cluster.path("home");
     let [certificate, key] = ["public.pem", "public-key.pem"].map(|name| cluster.path(name).display().to_string());

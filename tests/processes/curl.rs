@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::Command;
+use quartermaster_testkit::{Command, require};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
@@ -67,6 +67,8 @@ fn curl(folder: &Path, line: &str, host: &str, token: &str) -> (u16, Value) {
 
 #[test]
 fn immutas_documented_requests_work_on_every_node() {
+    require!(Program("curl"));
+
     let cluster = Cluster::start(3);
     let claims = json!({
         "uuid": "4ceaf808-5d3c-4a51-8f0e-1d4a753fc5a0", "seats": 20, "softSeats": 0, "expires": "2199-09-09T00:00:00Z",
@@ -107,6 +109,8 @@ fn immutas_documented_requests_work_on_every_node() {
 
 #[test]
 fn nuixs_documented_requests_work_on_every_node() {
+    require!(Program("curl"));
+
     let cluster = Cluster::start(3);
     let claims = json!({
         "shortname": "enterprise-workstation", "description": "Nuix eDiscovery Workstation", "count": 10, "workers": 1,

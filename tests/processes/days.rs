@@ -9,7 +9,7 @@ mod true_up;
 use std::fs;
 use std::time::Instant;
 
-use quartermaster_testkit::{exchange, wait_for};
+use quartermaster_testkit::{require, wait_for};
 use reference::{DAY, HOUR, License, Model, SEATS, timestamp, written};
 use serde_json::{Value, json};
 use true_up::rows;
@@ -105,19 +105,10 @@ impl Pair {
         self.model.report("S1", time, bytes);
     }
 
-    /// A write that counts once, however often it has to be sent.
+    /// Sends a write that the rules may refuse.
     fn post_once(&self, path: &str, body: &Value) {
-        let key = format!("{path}-{}-{}", self.model.now, self.model.sessions.len());
-        let headers = format!(
-            "Authorization: Bearer {}\r\nContent-Type: application/json\r\nIdempotency-Key: {key}\r\n",
-            self.cluster.token
-        );
-        wait_for(path, || {
-            match exchange(self.cluster.nodes[1].api, "POST", path, &headers, body.to_string().as_bytes()) {
-                Ok(response) if response.status < 500 => Ok(()),
-                other => Err(format!("{other:?}")),
-            }
-        });
+        let response = self.cluster.nodes[1].send("POST", path, &self.cluster.token, body.to_string().as_bytes());
+        assert!(response.status < 500, "{response:?}");
     }
 
     fn take(&mut self) {
@@ -128,6 +119,8 @@ impl Pair {
 
 #[test]
 fn the_true_up_report_matches_the_model_after_a_renewal_an_outage_and_a_backlog() {
+    require!(Faketime);
+
     let (mut pair, stack) = (Pair::new(), true_up::STACKS[0]);
     // Day 1 is the last of the old licenses. The nodes are down from day 2 to day 5, and day 3 has a license of its own.
     for (stack, amount, first, last) in

@@ -11,7 +11,7 @@ fn a_dev_node_has_a_license_and_leaves_no_files() {
         let password = cluster.start_dev();
         cluster.run("license list").prints_to_stdout("Sample license");
 
-        cluster.nodes[0].stop().succeeds();
+        cluster.nodes[0].stop();
         assert_eq!(fs::read_dir(&cluster.nodes[0].data).expect("the directory").count(), 0);
         password
     });

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use quartermaster_testkit::{Command, Process, Signal, skip, wait_for};
+use quartermaster_testkit::{Command, Process, Signal, require, skip, wait_for};
 use serde_json::{Value, json};
 
 use crate::files::copy;
@@ -169,6 +169,8 @@ fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
 
 #[test]
 fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
+    require!(Faketime);
+
     let mut cluster = Cluster::licensed(2);
     // A token that outlives the ten days.
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "test", "ttl_ms": 100 * 86_400_000_u64}));

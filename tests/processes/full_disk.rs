@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use quartermaster_testkit::{Signal, assert_contains, wait_for, wait_for_text};
+use quartermaster_testkit::{Signal, assert_contains, require, wait_for, wait_for_text};
 use serde_json::json;
 
 use crate::disk::{MB, ROWS, SmallDisk, report};
@@ -52,6 +52,8 @@ fn assert_nothing_dropped(cluster: &Cluster) {
 
 #[test]
 fn a_node_starts_without_any_free_space_and_drops_days_only_if_it_must() {
+    require!(Faketime);
+
     let Some((mut cluster, disk)) = node_with_ten_days() else { return };
     report(&cluster, 251..252);
     cluster.kill_all();
@@ -78,8 +80,10 @@ fn a_node_starts_without_any_free_space_and_drops_days_only_if_it_must() {
 
 #[test]
 fn creating_the_ballast_drops_nothing() {
+    require!(Faketime);
+
     let Some((mut cluster, disk)) = node_with_ten_days() else { return };
-    cluster.nodes[0].stop().succeeds();
+    cluster.nodes[0].stop();
     let ballast = cluster.nodes[0].data.join("ballast");
     fs::remove_file(&ballast).unwrap();
 
@@ -128,6 +132,8 @@ fn a_node_runs_although_its_log_messages_cannot_be_written() {
 
 #[test]
 fn commands_leave_the_reserve_free() {
+    require!(Faketime);
+
     let Some((mut cluster, disk)) = node_with_ten_days() else { return };
     let root = disk.root.display();
     let on_disk = |cluster: &Cluster, line: &str| cluster.command(line).env("TMPDIR", &disk.root);
@@ -157,7 +163,7 @@ fn commands_leave_the_reserve_free() {
     // Small outputs, and a temporary directory on another disk, still work.
     cluster.run(&format!("report make --out {root}/report")).succeeds();
     cluster.command(&verify).env("TMPDIR", cluster.folder.path()).run().succeeds();
-    cluster.nodes[0].stop().succeeds();
+    cluster.nodes[0].stop();
     assert_nothing_dropped(&cluster);
 
     on_disk(&cluster, &verify).env("QUARTERMASTER_KEEP_FREE", "0").run().succeeds();
@@ -173,6 +179,8 @@ fn take_the_reserve(cluster: &Cluster, disk: &SmallDisk) {
 
 #[test]
 fn a_stalled_backup_download_is_cancelled_to_make_room() {
+    require!(Faketime);
+
     let Some((cluster, disk)) = node_with_ten_days() else { return };
     let mut download = TcpStream::connect(cluster.nodes[0].api).unwrap();
     let headers = format!("Host: node\r\nConnection: close\r\nAuthorization: Bearer {}", cluster.token);
@@ -193,6 +201,8 @@ fn a_stalled_backup_download_is_cancelled_to_make_room() {
 
 #[test]
 fn a_slow_snapshot_transfer_does_not_prevent_making_room() {
+    require!(Faketime);
+
     let Some((mut cluster, disk)) = node_with_ten_days() else { return };
 
     // A restored node has no old log entries, so it sends a snapshot to every new node.

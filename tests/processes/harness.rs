@@ -2,13 +2,17 @@
 //! files.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use quartermaster_testkit::{Command, Output, Response, exchange, noon_zone, temp_dir, wait_for};
+use quartermaster_testkit::{Command, Output, Response, noon_zone, temp_dir, wait_for};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::node::{Node, quartermaster};
+use crate::retries::{Retries, json_headers};
+use crate::schedule::wait_for_turn;
 
 pub(crate) const ADMIN: &str = "admin";
 pub(crate) const PASSWORD: &str = "correct horse 7 battery";
@@ -27,6 +31,7 @@ pub(crate) struct Cluster {
     pub(crate) password_file: PathBuf,
     /// The CA certificate that commands trust, if any.
     pub(crate) ca: Option<PathBuf>,
+    pub(crate) retries: Arc<Retries>,
     sequence: u64,
 }
 
@@ -57,10 +62,20 @@ impl Cluster {
 
     /// Returns a cluster without nodes.
     pub(crate) fn empty() -> Cluster {
+        wait_for_turn();
+
         let folder = temp_dir();
         let password_file = folder.path().join("password");
         fs::write(&password_file, format!("{PASSWORD}\n")).expect("cannot write the password");
-        Cluster { nodes: Vec::new(), folder, token: String::new(), password_file, ca: None, sequence: 0 }
+        Cluster {
+            nodes: Vec::new(),
+            folder,
+            token: String::new(),
+            password_file,
+            ca: None,
+            retries: Arc::default(),
+            sequence: 0,
+        }
     }
 
     /// Like [`Cluster::start`], with a license that gives the stack `enterprise` 10 TB a day.
@@ -93,7 +108,7 @@ impl Cluster {
     pub(crate) fn join(&mut self) -> usize {
         let names = (self.nodes.len() + 1..).map(|number| format!("n{number}"));
         let name = names.into_iter().find(|name| !self.path(name).exists()).expect("there are enough numbers");
-        let mut node = Node::new(self.folder.path(), &name);
+        let mut node = self.new_node(&name);
         let ticket = self.path(&format!("{name}.ticket"));
         self.ticket(&ticket);
         self.join_with(&ticket, &node).succeeds();
@@ -117,7 +132,7 @@ impl Cluster {
 
     /// Returns a node that has its own ports, but is not a member and has no data yet.
     pub(crate) fn new_node(&self, name: &str) -> Node {
-        Node::new(self.folder.path(), name)
+        Node::new(self.folder.path(), name, self.retries.clone())
     }
 
     pub(crate) fn promote(&self, index: usize) {
@@ -188,16 +203,20 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn restart(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        if node.is_running() {
-            node.stop().succeeds();
-        }
-        node.start();
-        node.wait_ready();
+        self.retries.restore_after(|| {
+            if node.is_running() {
+                node.stop();
+            }
+            node.start();
+            node.wait_ready();
+        });
     }
 
     /// Shifts the clocks of all nodes by an offset such as `+48h`. The first call takes effect when a node next starts,
     /// and later calls take effect at once.
     pub(crate) fn set_clock_offset(&mut self, offset: &str) {
+        self.retries.lift();
+
         // The file is replaced atomically, because the nodes read it all the time.
         let file = self.path("offset");
         fs::write(self.path("offset.next"), offset).expect("cannot write the offset");
@@ -210,10 +229,8 @@ impl Cluster {
 
     fn login(&self, index: usize) -> String {
         let body = json!({"username": ADMIN, "password": PASSWORD}).to_string();
-        wait_for("login", || {
-            let response = self.nodes[index].request("POST", "/api/v1/login", "none", body.as_bytes())?;
-            response.json()["token"].as_str().map(str::to_owned).ok_or_else(|| format!("{response:?}"))
-        })
+        let response = self.nodes[index].send("POST", "/api/v1/login", "none", body.as_bytes());
+        response.expect_ok("login")["token"].as_str().expect("a token").to_owned()
     }
 
     /// Sends one request to one node, as the administrator.
@@ -221,34 +238,27 @@ impl Cluster {
         self.nodes[index].request(method, path, &self.token, body)
     }
 
-    /// Returns the JSON of a GET that must succeed. Retries while the node is unavailable.
+    /// Returns the JSON of a GET that must succeed.
     #[track_caller]
     pub(crate) fn get(&self, index: usize, path: &str) -> Value {
-        wait_for(&format!("GET {path} at {}", self.nodes[index].name), || {
-            let response = self.request(index, "GET", path, b"")?;
-            if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response) }
-        })
-        .expect_ok(path)
+        self.nodes[index].send("GET", path, &self.token, b"").expect_ok(path)
     }
 
-    /// Tries each running node, and returns the first response that is not a 503 or 504.
-    pub(crate) fn request_any(&self, method: &str, path: &str, body: &[u8]) -> Result<Response, String> {
-        let mut last = "no node runs".to_owned();
-        for (index, _) in self.nodes.iter().enumerate().filter(|(_, node)| node.is_running()) {
-            match self.request(index, method, path, body) {
-                Ok(response) if !matches!(response.status, 503 | 504) => return Ok(response),
-                Ok(response) => last = format!("{response:?}"),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
+    /// Sends a request to the running nodes in turn, until one serves it or the retry budget is spent.
+    #[track_caller]
+    pub(crate) fn request_any(&self, method: &str, path: &str, body: &[u8]) -> Response {
+        self.retries.send(&self.addresses(), method, path, &json_headers(&self.token), body)
     }
 
-    /// Sends a write that must succeed. Retries while no node is available.
+    /// Returns the API addresses of the running nodes.
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        self.nodes.iter().filter(|node| node.is_running()).map(|node| node.api).collect()
+    }
+
+    /// Sends a write that must succeed.
     #[track_caller]
     pub(crate) fn write(&self, method: &str, path: &str, body: &Value) -> Value {
-        let body = body.to_string();
-        wait_for(&format!("{method} {path}"), || self.request_any(method, path, body.as_bytes())).expect_ok(path)
+        self.request_any(method, path, body.to_string().as_bytes()).expect_ok(path)
     }
 
     pub(crate) fn view(&self, index: usize) -> Value {
@@ -260,8 +270,7 @@ impl Cluster {
         wait_for("a leader", || {
             let running = || self.nodes.iter().enumerate().filter(|(_, node)| node.is_running());
             for (index, _) in running() {
-                let response = self.request(index, "GET", "/api/v1/cluster", b"")?;
-                let leader = response.json()["leader"].as_u64();
+                let leader = self.view(index)["leader"].as_u64();
                 if let Some((found, _)) = running().find(|(_, node)| Some(node.id) == leader) {
                     return Ok(found);
                 }
@@ -326,11 +335,7 @@ impl Cluster {
 
     pub(crate) fn install(&self, document: &[u8]) {
         let headers = format!("Authorization: Bearer {}\r\nContent-Type: text/plain\r\n", self.token);
-        let response = wait_for("a license is installed", || {
-            let response = exchange(self.nodes[0].api, "POST", "/api/v1/licenses", &headers, document);
-            let response = response.map_err(|error| error.to_string())?;
-            if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
-        });
+        let response = self.retries.send(&self.addresses(), "POST", "/api/v1/licenses", &headers, document);
         response.expect_ok("installing a license");
     }
 
@@ -340,12 +345,13 @@ impl Cluster {
             let running: Vec<usize> = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_running()).collect();
             let mut least = u64::MAX;
             for index in &running {
-                let view = self.request(*index, "GET", "/api/v1/cluster", b"")?.json();
+                let view = self.view(*index);
                 least = least.min(view["applied_seq"].as_u64().ok_or_else(|| format!("{view}"))?);
             }
             let mut digests = Vec::new();
             for index in &running {
-                let response = self.request(*index, "GET", &format!("/api/v1/journal/digest?seq={least}"), b"")?;
+                let response =
+                    self.nodes[*index].send("GET", &format!("/api/v1/journal/digest?seq={least}"), &self.token, b"");
                 digests.push(
                     response.json()["digest"].as_str().map(str::to_owned).ok_or_else(|| format!("{response:?}"))?,
                 );

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpStream};
 
-use quartermaster_testkit::{Command, Signal, exchange, wait_for};
+use quartermaster_testkit::{Command, Signal, exchange, require, wait_for};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
@@ -95,11 +95,7 @@ fn a_partitioned_node_fails_fast_and_still_serves_stale_reads() {
     cluster.restart(2);
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     wait_not_ready(&cluster.nodes[2], "no majority has confirmed a leader for ");
-    // A slow start may have caused earlier warnings.
-    wait_for("the warning", || {
-        let log = cluster.nodes[2].log_text();
-        if log.rfind("quorum lost") > log.rfind("quorum restored") { Ok(()) } else { Err(log) }
-    });
+    wait_for_majority_warnings(&cluster.nodes[2], 1);
 
     let write = cluster.request(2, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#).expect("a response");
     assert_eq!(write.status, 503, "{write:?}");
@@ -197,12 +193,14 @@ fn a_node_survives_more_clients_than_the_default_open_file_limit() {
     assert_eq!(clients.len(), CLIENTS);
     cluster.report("busy", 10);
     // It writes its databases at the end.
-    cluster.nodes[0].stop().succeeds();
+    cluster.nodes[0].stop();
     drop(clients);
 }
 
 #[test]
 fn every_http_version_is_served_and_plain_http_on_a_tls_port_gets_a_hint() {
+    require!(Program("curl"));
+
     let cluster = Cluster::encrypted();
     let (ca, url) = (cluster.path("operator").join("ca.pem"), cluster.nodes[0].url());
     let curl = |line: &str| {

@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use quartermaster_testkit::Output;
 use serde_json::{Value, json};
 
+use crate::example_program::{customer, license};
 use crate::harness::{ADMIN, Cluster, PASSWORD};
-use crate::licensed::{customer, license};
 
 const KEY: &str = ".config/quartermaster/issuer.pem";
 

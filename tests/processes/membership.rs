@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quartermaster_testkit::{Output, temp_dir, wait_for};
+use quartermaster_testkit::{Output, require, temp_dir, wait_for};
 
 use crate::clocks::restart_days_ahead;
 use crate::harness::Cluster;
@@ -134,7 +134,7 @@ fn serve(node: &Node) -> Output {
 #[test]
 fn an_interrupted_init_can_be_retried_and_never_removes_another_ca() {
     let folder = temp_dir();
-    let mut node = Node::new(folder.path(), "n1");
+    let mut node = Node::new(folder.path(), "n1", Default::default());
     let [operator, password, other] =
         ["operator", "password", "other"].map(|name| folder.path().join(name).display().to_string());
     fs::write(&password, "a password for the tests").expect("written");
@@ -168,6 +168,8 @@ fn an_interrupted_init_can_be_retried_and_never_removes_another_ca() {
 
 #[test]
 fn an_interrupted_join_can_be_retried_until_the_node_has_started() {
+    require!(Faketime);
+
     let mut cluster = Cluster::start(1);
     let (ticket, mut node) = (cluster.path("n2.ticket"), cluster.new_node("n2"));
     cluster.run("cluster ticket --operator-dir operator --out n2.ticket --ttl 3d").succeeds();

@@ -1,12 +1,16 @@
-//! A node process that runs the binary under test on its own ports, and is killed when dropped.
+//! A node process that runs the binary under test on its own ports, and is killed when dropped. The test fails if
+//! the node panics, or if it ends although the test has neither stopped it nor waited for its exit.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, thread};
 
 use quartermaster_testkit::{
     Command, Output, Process, Response, Signal, exchange, free_address, wait_for, wait_for_text,
 };
+
+use crate::retries::{Retries, json_headers};
 
 /// The timers are long because these tests check results, not speed. Clients on loopback are trusted as proxies.
 const SETTINGS: [(&str, &str); 5] = [
@@ -52,11 +56,13 @@ pub(crate) struct Node {
     pub(crate) arguments: Vec<String>,
     /// Additional environment variables.
     pub(crate) environment: Vec<(&'static str, String)>,
+    /// The retry budget of its cluster.
+    pub(crate) retries: Arc<Retries>,
     process: Option<Process>,
 }
 
 impl Node {
-    pub(crate) fn new(folder: &Path, name: &str) -> Node {
+    pub(crate) fn new(folder: &Path, name: &str, retries: Arc<Retries>) -> Node {
         Node {
             name: name.to_owned(),
             id: 0,
@@ -72,6 +78,7 @@ impl Node {
             backup_folder: None,
             arguments: Vec::new(),
             environment: Vec::new(),
+            retries,
             process: None,
         }
     }
@@ -127,6 +134,10 @@ impl Node {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
+        // A node must keep serving while it reloads its certificates.
+        if signal != Signal::HUP {
+            self.retries.lift();
+        }
         self.process.as_ref().expect("the node is not running").signal(signal);
     }
 
@@ -142,20 +153,44 @@ impl Node {
     }
 
     /// Ends the process with SIGKILL, if it is running.
+    #[track_caller]
     pub(crate) fn kill(&mut self) {
-        self.process = None;
+        self.assert_no_crash();
+        if self.is_running() {
+            self.retries.lift();
+            self.process = None;
+        }
     }
 
-    /// Sends SIGTERM, and waits until the process exits.
     #[track_caller]
-    pub(crate) fn stop(&mut self) -> Output {
+    fn assert_no_crash(&mut self) {
+        let log = self.log_text();
+        if let Some(start) = log.find("panicked at") {
+            let message: Vec<&str> = log[start..].lines().take(3).collect();
+            panic!("{} has {}", self.name, message.join("\n"));
+        }
+
+        if let Some(process) = &mut self.process
+            && !process.is_running()
+        {
+            panic!("{} ended unexpectedly: {:?}{}", self.name, process.wait(), tail(&log));
+        }
+    }
+
+    /// Sends SIGTERM, and waits until the process has shut down cleanly.
+    #[track_caller]
+    pub(crate) fn stop(&mut self) {
+        self.assert_no_crash();
         self.signal(Signal::TERM);
-        self.wait_for_exit()
+        self.wait_for_exit().succeeds();
     }
 
     #[track_caller]
     pub(crate) fn wait_for_exit(&mut self) -> Output {
-        self.process.take().expect("the node is not running").wait()
+        let output = self.process.take().expect("the node is not running").wait();
+        self.assert_no_crash();
+        assert!(output.code().is_some(), "a signal ended {}: {output:?}", self.name);
+        output
     }
 
     #[track_caller]
@@ -184,9 +219,16 @@ impl Node {
         self.log_text().len()
     }
 
+    /// Sends a request, and repeats it within the retry budget while the node is unavailable.
+    #[track_caller]
+    pub(crate) fn send(&self, method: &str, path: &str, token: &str, body: &[u8]) -> Response {
+        self.retries.send(&[self.api], method, path, &json_headers(token), body)
+    }
+
+    /// Sends a request once.
     pub(crate) fn request(&self, method: &str, path: &str, token: &str, body: &[u8]) -> Result<Response, String> {
-        let headers = format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\n");
-        exchange(self.api, method, path, &headers, body).map_err(|error| format!("{method} {path}: {error}"))
+        exchange(self.api, method, path, &json_headers(token), body)
+            .map_err(|error| format!("{method} {path}: {error}"))
     }
 
     pub(crate) fn ready(&self) -> Result<(), String> {
@@ -200,6 +242,8 @@ impl Drop for Node {
         // The log is about to be deleted, and often explains the failure.
         if thread::panicking() {
             eprintln!("--- end of the log of {}\n{}", self.name, tail(&self.log_text()));
+        } else {
+            self.assert_no_crash();
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use quartermaster_testkit::{Command, Output, wait_for};
+use quartermaster_testkit::{Command, Output, require, wait_for};
 
-use crate::formation::HOSTS;
 use crate::harness::Cluster;
 use crate::node::{Node, quartermaster, tail};
+use crate::self_formed_cluster::HOSTS;
 
 /// The directory that `--form` would share is the operator's here: a node is given only its own file.
 fn prepared() -> Cluster {
@@ -55,7 +55,7 @@ fn nodes_wait_for_all_and_then_form_one_cluster() {
     cluster.nodes[..2].iter_mut().for_each(Node::start);
     cluster.nodes[0].wait_for_log(&format!("{} has not confirmed that its disk is empty", cluster.nodes[2].peer));
     assert!(probe(&cluster.nodes[0], "livez") && !probe(&cluster.nodes[0], "readyz"));
-    cluster.nodes[1].stop().succeeds();
+    cluster.nodes[1].stop();
     cluster.start_all();
     let formed = cluster.wait_until_formed();
     assert_eq!(formed.1, [1, 2, 3]);
@@ -92,7 +92,7 @@ fn prepare_recognizes_a_cluster_rescued_with_a_copy_of_the_operator_directory() 
     let mut cluster = prepared_with(HOSTS[0]);
     cluster.nodes[0].start();
     cluster.nodes[0].wait_for_log("this node is a voter");
-    cluster.nodes[0].stop().succeeds();
+    cluster.nodes[0].stop();
     fs::create_dir(cluster.setup("copy")).expect("a directory");
     for file in ["ca.pem", "ca-key.pem"] {
         fs::copy(cluster.setup("operator").join(file), cluster.setup("copy").join(file)).expect("copied");
@@ -152,6 +152,8 @@ fn initial_nodes_bootstrap_again_if_all_lose_their_disks() {
 
 #[test]
 fn a_prepared_file_older_than_a_week_does_not_bootstrap() {
+    require!(Faketime);
+
     let mut cluster = prepared_with(HOSTS[0]);
     cluster.nodes[0].days_ahead = 8;
     cluster.nodes[0].start();
@@ -179,6 +181,8 @@ fn cluster_formation_resumes_after_kills() {
 
 #[test]
 fn new_certificates_are_served_without_a_signal() {
+    require!(Program("curl"));
+
     let mut cluster = prepared();
     cluster.start_all();
     cluster.wait_until_formed();

@@ -8,11 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 use quartermaster::client::types::{SEAT_PROOF_TITLE, Timestamp};
 use quartermaster::client::{Expected, Program};
 use quartermaster::identity::{NodeIdentity, Signer};
-use quartermaster_testkit::{Command, client_library};
+use quartermaster_testkit::{Command, client_library, require};
 use serde_json::{Value, json};
 
+use crate::example_program::{customer, example, license, site};
 use crate::harness::Cluster;
-use crate::licensed::{customer, example, license, site};
 use crate::node::quartermaster;
 
 const NONCE: &str = "000102030405060708090a0b0c0d0e0f";
@@ -84,6 +84,8 @@ fn proved() -> (Cluster, Value, u64) {
 
 #[test]
 fn both_verifiers_follow_the_manual() {
+    require!(Library("cryptography-51.0.1"));
+
     let ((cluster, proof, ends_ms), other) = (proved(), Cluster::start(1));
     let (said, fresh, saved) =
         (said(&proof), Expected::fresh("solver", "me", NONCE), Expected::borrowed("solver", "me"));
@@ -138,6 +140,8 @@ fn both_verifiers_follow_the_manual() {
 
 #[test]
 fn only_the_holder_gets_a_current_proof_without_unrelated_licenses() {
+    require!(Program("openssl"));
+
     let (cluster, proof, _) = proved();
     assert_eq!(proof["licenses"].as_array().map(Vec::len), Some(2), "none of another type");
     let ca = cluster.path("operator/ca.pem").display().to_string();

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quartermaster_testkit::wait_for;
+use quartermaster_testkit::{require, wait_for};
 use serde_json::{Value, json};
 
 use crate::backups::{continue_with, rescue, restore};
@@ -43,6 +43,8 @@ fn next_scheduled(cluster: &Cluster, before: &Value) -> Value {
 
 #[test]
 fn scheduled_backups_continue_after_a_wrong_clock() {
+    require!(Faketime);
+
     let mut cluster = with_folder();
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "long", "ttl_ms": 99 * 86_400_000_u64}));
     cluster.token = token["token"].as_str().expect("a token").to_owned();
@@ -62,6 +64,8 @@ fn scheduled_backups_continue_after_a_wrong_clock() {
 
 #[test]
 fn a_failed_scheduled_backup_frees_space_and_leaves_no_files() {
+    require!(Faketime);
+
     let mut cluster = with_folder();
     restart_days_ahead(&mut cluster, 0);
     let id = cluster.view(0)["cluster_id"].as_str().expect("an id").to_owned();
@@ -89,6 +93,8 @@ fn backup_verify_needs_little_space_and_does_not_mistake_a_full_disk_for_damage(
 
 #[test]
 fn an_old_backup_of_an_earlier_ca_is_restored_onto_a_fresh_file_system() {
+    require!(Faketime);
+
     let mut cluster = with_folder();
     let file = save(&cluster, "eu");
     let [old, new, old_ca, new_ca] =
@@ -122,6 +128,8 @@ fn an_old_backup_of_an_earlier_ca_is_restored_onto_a_fresh_file_system() {
 
 #[test]
 fn a_node_signs_nothing_until_its_expired_certificate_is_renewed() {
+    require!(Faketime);
+
     let mut cluster = with_folder();
     let commands = ["backup save backups/file", "report make --out backups/file", "journal checkpoint"];
     let renew = |cluster: &mut Cluster, when| {

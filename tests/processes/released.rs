@@ -1,5 +1,8 @@
 //! Programs written against earlier releases keep working.
 
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
+#[path = "../released/4e5e9b6/client.rs"]
+mod fifth;
 #[path = "../released/f014c14/client.rs"]
 mod first;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
@@ -10,8 +13,8 @@ mod second;
 #[path = "../released/7a7d9ae/client.rs"]
 mod third;
 
+use super::example_program::{customer, example, license};
 use super::harness::{ADMIN, PASSWORD};
-use super::licensed::{customer, example, license};
 
 #[test]
 fn the_programs_of_all_releases_run() {
@@ -26,4 +29,6 @@ fn the_programs_of_all_releases_run() {
     let issuer = std::fs::read_to_string(example("example-issuer.pem.pub")).expect("the example's key");
     runtime.block_on(third::run(nodes(), ADMIN, PASSWORD, &issuer)).expect("it works as it did");
     runtime.block_on(fourth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    let licenses = ["1GB", "2GB"].map(|quota| cluster.signed_license(quota));
+    runtime.block_on(fifth::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
 }

@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use quartermaster_testkit::Command;
+use quartermaster_testkit::{Command, require};
 
 use crate::node::BINARY;
 
 #[test]
 fn a_job_behaves_the_same_with_and_without_seat_run() {
+    require!(Program("python3"));
+
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/tools/seat_differential.py");
     Command::new("python3").arg(script).arg(BINARY).run().succeeds();
 }

@@ -40,7 +40,7 @@ fn wait_for_line(cluster: &Cluster, file: &str) -> String {
 
 fn sessions(cluster: &Cluster, count: usize) -> Vec<Value> {
     wait_for("so many seats and places", || {
-        let page = cluster.request_any("GET", "/api/v1/sessions", b"")?.json();
+        let page = cluster.request_any("GET", "/api/v1/sessions", b"").json();
         page["items"].as_array().filter(|items| items.len() == count).cloned().ok_or_else(|| page.to_string())
     })
 }
@@ -195,7 +195,7 @@ fn seat_tokens_are_restricted_and_holders_are_told_when_the_license_ends() {
     let licenses = cluster.get(0, "/api/v1/licenses");
     let license = licenses["items"].as_array().unwrap().iter().find(|license| license["label"] == "seats").unwrap();
     let path = format!("/api/v1/licenses/{}", license["id"].as_str().unwrap());
-    assert_eq!(cluster.request_any("DELETE", &path, b"").unwrap().status, 204);
+    assert_eq!(cluster.request_any("DELETE", &path, b"").status, 204);
     assert_eq!(request("POST", "/api/v1/sessions/1/beat", "").unwrap().json()["unlicensed_seats"], 1);
     cluster.run("status").prints_to_stdout("1 in use, but licenses allow 0");
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
@@ -11,7 +12,8 @@ use quartermaster_testkit::{exchange, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::node::quartermaster;
+use crate::node::{Node, quartermaster};
+use crate::retries::{Retries, json_headers};
 
 const SEATS: usize = 7;
 const CLIENTS: usize = 40;
@@ -27,49 +29,52 @@ fn with_seats(count: usize) -> Cluster {
     cluster
 }
 
-/// Checks out a seat with an idempotency key, at one node after the other until one answers; returns status and body.
-fn take(nodes: &[SocketAddr], first: usize, token: &str, key: &str, queue: bool) -> (u16, Value) {
-    let headers =
-        format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\nIdempotency-Key: {key}\r\n");
-    let body = json!({"type": "review", "token": true, "queue": queue, "client": key}).to_string();
-    let mut attempt = first;
-    wait_for("a checkout is answered", || {
-        attempt += 1;
-        let response = exchange(nodes[attempt % nodes.len()], "POST", "/api/v1/sessions", &headers, body.as_bytes());
-        match response {
-            Ok(response) if matches!(response.status, 201 | 202 | 409) => Ok((response.status, response.json())),
-            other => Err(format!("{other:?}")),
-        }
-    })
+/// Checks out seats without borrowing the cluster, so that a test can kill nodes meanwhile.
+struct Client {
+    nodes: Vec<SocketAddr>,
+    headers: String,
+    retries: Arc<Retries>,
 }
 
-fn status_with(node: SocketAddr, token: &str) -> u16 {
-    let headers = format!("Authorization: Bearer {token}\r\n");
-    wait_for("a response about a token", || {
-        let response = exchange(node, "GET", "/api/v1/whoami", &headers, b"").map_err(|error| error.to_string())?;
-        if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response.status) }
-    })
+impl Client {
+    fn new(cluster: &Cluster) -> Client {
+        Client { nodes: cluster.addresses(), headers: json_headers(&cluster.token), retries: cluster.retries.clone() }
+    }
+
+    /// Sends a checkout with an idempotency key, starting at the node `first`. Returns the status and the body.
+    fn take(&self, first: usize, key: &str, queue: bool) -> (u16, Value) {
+        let mut nodes = self.nodes.clone();
+        nodes.rotate_left(first % self.nodes.len());
+        let headers = format!("{}Idempotency-Key: {key}\r\n", self.headers);
+        let body = json!({"type": "review", "token": true, "queue": queue, "client": key}).to_string();
+
+        let response = self.retries.send(&nodes, "POST", "/api/v1/sessions", &headers, body.as_bytes());
+        assert!(matches!(response.status, 201 | 202 | 409), "{response:?}");
+        (response.status, response.json())
+    }
 }
 
-fn return_seat(node: SocketAddr, token: &str, seat: u64) -> u16 {
-    let headers = format!("Authorization: Bearer {token}\r\n");
-    let path = format!("/api/v1/sessions/{seat}");
-    wait_for("a return is answered", || {
-        let response = exchange(node, "DELETE", &path, &headers, b"").map_err(|error| error.to_string())?;
-        if matches!(response.status, 503 | 504) { Err(format!("{response:?}")) } else { Ok(response.status) }
-    })
+/// Asserts that every running node responds to the token with this status.
+#[track_caller]
+fn assert_token_status(cluster: &Cluster, token: &str, status: u16) {
+    for node in cluster.nodes.iter().filter(|node| node.is_running()) {
+        assert_eq!(node.send("GET", "/api/v1/whoami", token, b"").status, status, "at {}", node.name);
+    }
+}
+
+fn return_seat(node: &Node, token: &str, seat: u64) -> u16 {
+    node.send("DELETE", &format!("/api/v1/sessions/{seat}"), token, b"").status
 }
 
 #[test]
 fn many_logins_race_for_few_seats_while_the_leader_is_killed() {
     let mut cluster = with_seats(SEATS);
-    let nodes: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.api).collect();
+    let jobs = Client::new(&cluster);
     let answered = AtomicUsize::new(0);
     let leader = cluster.leader();
-    let token = cluster.token.clone();
     let responses: Vec<(u16, Value)> = thread::scope(|scope| {
         let client = |number: usize| {
-            let response = take(&nodes, number, &token, &format!("race {number}"), false);
+            let response = jobs.take(number, &format!("race {number}"), false);
             answered.fetch_add(1, Ordering::Relaxed);
             response
         };
@@ -93,42 +98,41 @@ fn many_logins_race_for_few_seats_while_the_leader_is_killed() {
         let kind = cluster.get(index, "/api/v1/seats/review");
         assert_eq!((kind["used"].as_u64(), kind["free"].as_u64()), (Some(SEATS as u64), Some(0)), "at node {index}");
     }
-    tokens_live_with_their_sessions(&nodes, &token, &granted);
+    tokens_live_with_their_sessions(&cluster, &granted);
     let used = cluster.get(0, "/api/v1/seats/review")["used"].clone();
     assert_eq!(used, 0);
     cluster.wait_until_equal();
 }
 
 /// A token is valid on every node from the answer on, and on none after the session's end; no seat is returned twice.
-fn tokens_live_with_their_sessions(nodes: &[SocketAddr], token: &str, granted: &[&Value]) {
+fn tokens_live_with_their_sessions(cluster: &Cluster, granted: &[&Value]) {
     let mut tokens = Vec::new();
     for (number, seat) in granted.iter().enumerate() {
         let key = seat["client"].as_str().expect("the client's name is its key");
-        let (status, again) = take(nodes, number, token, key, false);
+        let (status, again) = Client::new(cluster).take(number, key, false);
         assert_eq!((status, &again["seat"]), (201, &seat["seat"]), "the same key, the same seat");
         tokens.push((seat["seat"].as_u64().expect("an id"), again["token"].as_str().expect("a token").to_owned()));
         let first = seat["token"].as_str().expect("a token");
-        assert!(nodes.iter().all(|node| status_with(*node, first) == 401), "the first token was replaced");
+        assert_token_status(cluster, first, 401);
     }
-    for (seat, token) in &tokens {
-        assert!(nodes.iter().all(|node| status_with(*node, token) == 200), "the token of {seat} is good everywhere");
+    for (_, token) in &tokens {
+        assert_token_status(cluster, token, 200);
     }
     for (number, (seat, seat_token)) in tokens.iter().enumerate() {
-        assert_eq!(return_seat(nodes[number % 3], seat_token, *seat), 204);
-        assert!(nodes.iter().all(|node| status_with(*node, seat_token) == 401), "the token of {seat} is good nowhere");
-        assert_eq!(return_seat(nodes[(number + 1) % 3], token, *seat), 404, "given back once");
+        assert_eq!(return_seat(&cluster.nodes[number % 3], seat_token, *seat), 204);
+        assert_token_status(cluster, seat_token, 401);
+        assert_eq!(return_seat(&cluster.nodes[(number + 1) % 3], &cluster.token, *seat), 404, "given back once");
     }
 }
 
 #[test]
 fn a_queue_keeps_its_order_when_the_leader_is_killed() {
     let mut cluster = with_seats(1);
-    let nodes: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.api).collect();
-    let token = cluster.token.clone();
-    let (_, mut holder) = take(&nodes, 0, &token, "first", true);
+    let jobs = Client::new(&cluster);
+    let (_, mut holder) = jobs.take(0, "first", true);
     let waiting: Vec<u64> = (0..4)
         .map(|number| {
-            let (status, entry) = take(&nodes, number, &token, &format!("waits {number}"), true);
+            let (status, entry) = jobs.take(number, &format!("waits {number}"), true);
             assert_eq!((status, entry["position"].as_u64()), (202, Some(number as u64 + 1)), "{entry}");
             entry["seat"].as_u64().expect("an id")
         })
@@ -143,14 +147,14 @@ fn a_queue_keeps_its_order_when_the_leader_is_killed() {
             assert_eq!(entries.collect::<Vec<_>>(), rest, "the queue at node {index}");
         }
         let held = holder["seat"].as_u64().expect("an id");
-        cluster.request_any("DELETE", &format!("/api/v1/sessions/{held}"), b"").expect("a node answers");
+        cluster.request_any("DELETE", &format!("/api/v1/sessions/{held}"), b"").expect_ok("returning the seat");
         let granted = wait_for("the next one in the queue has the seat", || {
-            let (status, seat) = take(&nodes, number, &token, &format!("waits {number}"), true);
+            let (status, seat) = jobs.take(number, &format!("waits {number}"), true);
             if status == 201 { Ok(seat) } else { Err(seat.to_string()) }
         });
         assert_eq!((granted["seat"].as_u64(), granted["state"].as_str()), (Some(*id), Some("held")));
         let seat_token = granted["token"].as_str().expect("a token").to_owned();
-        assert!((0..3).filter(|index| *index != leader).all(|index| status_with(nodes[index], &seat_token) == 200));
+        assert_token_status(&cluster, &seat_token, 200);
         holder = granted;
     }
     cluster.restart(leader);
@@ -179,11 +183,11 @@ fn a_long_poll_is_answered_when_its_turn_comes() {
             Some(1) => Ok(()),
             other => Err(format!("{other:?}")),
         });
-        cluster.request_any("DELETE", &format!("/api/v1/sessions/{seat}"), b"").expect("a node answers");
+        cluster.request_any("DELETE", &format!("/api/v1/sessions/{seat}"), b"").expect_ok("returning the seat");
         waits.join().expect("the long poll is answered")
     });
     let token = granted["token"].as_str().expect("a token");
-    assert!(cluster.nodes.iter().all(|node| status_with(node.api, token) == 200));
+    assert_token_status(&cluster, token, 200);
 }
 
 /// A seat that is granted to a client that has disconnected is not claimed: it would be held for a whole lease, and
@@ -202,7 +206,7 @@ fn no_seat_is_claimed_for_a_client_that_went_away() {
         other => Err(format!("{other:?}")),
     });
     drop(waits);
-    cluster.request_any("DELETE", &format!("/api/v1/sessions/{}", held["seat"]), b"").expect("a node answers");
+    cluster.request_any("DELETE", &format!("/api/v1/sessions/{}", held["seat"]), b"").expect_ok("returning the seat");
     wait_for_text("quartermaster_http_requests_in_flight 1\n", || node.scrape());
     let kind = cluster.get(0, "/api/v1/seats/review");
     assert_eq!((kind["used"].as_u64(), kind["waiting"].as_u64()), (Some(1), Some(0)), "the seat was granted: {kind}");
@@ -220,7 +224,7 @@ fn an_expired_seat_is_granted_to_a_long_poll_across_a_failover() {
     let (leader, token) = (cluster.leader(), cluster.token.clone());
     let alive: Vec<SocketAddr> =
         (0..3).filter(|index| *index != leader).map(|index| cluster.nodes[index].api).collect();
-    let (_, dead) = take(&alive, 0, &token, "dies", false);
+    let (_, dead) = Client::new(&cluster).take(0, "dies", false);
     let headers =
         format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\nIdempotency-Key: waits\r\n");
     let granted = thread::scope(|scope| {
@@ -241,11 +245,11 @@ fn an_expired_seat_is_granted_to_a_long_poll_across_a_failover() {
     let seat = granted.json();
     assert_eq!((granted.status, seat["state"].as_str()), (201, Some("held")), "{seat}");
     let seat_token = seat["token"].as_str().expect("a token");
-    assert!(alive.iter().all(|node| status_with(*node, seat_token) == 200), "good on every node from the answer on");
+    assert_token_status(&cluster, seat_token, 200);
     let ended_token = dead["token"].as_str().expect("a token");
-    assert!(alive.iter().all(|node| status_with(*node, ended_token) == 401), "good on none after the session's end");
+    assert_token_status(&cluster, ended_token, 401);
     cluster.restart(leader);
-    assert_eq!(status_with(cluster.nodes[leader].api, ended_token), 401);
+    assert_token_status(&cluster, ended_token, 401);
     cluster.wait_until_equal();
 }
 

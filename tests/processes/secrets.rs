@@ -72,7 +72,7 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
 
     // what lies on the disks: hashes only
     for node in &mut cluster.nodes {
-        node.stop().succeeds();
+        node.stop();
         for file in files_under(&node.data) {
             let bytes = fs::read(&file).expect("a file of the node");
             for (what, secret) in &secrets {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use quartermaster_testkit::{Command, Output, noon_zone};
+use quartermaster_testkit::{Command, Output, noon_zone, require};
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, PASSWORD};
@@ -103,6 +103,8 @@ fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
 
 #[test]
 fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certificate() {
+    require!(Program("openssl"));
+
     let (cluster, mut plain, encrypted) = (Cluster::start(1), Cluster::licensed(1), Cluster::encrypted());
     plain.report("a", 1_234);
     let [key, claims, license, password] =
@@ -173,6 +175,8 @@ fn the_error_names_the_source_that_a_user_may_not_report_on() {
 
 #[test]
 fn certificates_are_verified_before_a_credential_is_sent() {
+    require!(Program("openssl"), Program("python3"));
+
     Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tool"))
         .arg("sources.connections")
         .env("QUARTERMASTER_BIN", BINARY)

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use quartermaster_testkit::{Command, wait_for};
+use quartermaster_testkit::{Command, require, wait_for};
 use serde_json::{Value, json};
 
 use crate::harness::{ADMIN, Cluster};
@@ -33,6 +33,8 @@ fn listed(cluster: &Cluster, node: usize, field: &str) -> Vec<Value> {
 
 #[test]
 fn login_revokes_the_previous_token_unless_it_was_exported() {
+    require!(Program("script"));
+
     let cluster = Cluster::start(1);
     let login = |flags: &str| as_admin(&cluster, &format!("login{flags}"));
     for _ in 0..3 {
@@ -49,6 +51,8 @@ fn login_revokes_the_previous_token_unless_it_was_exported() {
 
 #[test]
 fn a_failed_command_leaves_no_credential() {
+    require!(Program("script"));
+
     let (cluster, other) = (Cluster::start(1), Cluster::start(1));
     on_terminal(&cluster, &as_admin(&cluster, "login"));
     fs::write(cluster.path("taken"), "old").unwrap();
@@ -95,6 +99,8 @@ fn every_node_shows_the_same_last_use_even_after_a_restart() {
 
 #[test]
 fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
+    require!(Faketime, Program("script"));
+
     let mut cluster = Cluster::start(1);
     on_terminal(&cluster, &as_admin(&cluster, "login --ttl 31d"));
     cluster.anonymous("user whoami").run().succeeds();

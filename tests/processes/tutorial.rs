@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quartermaster_testkit::{Command, unix_seconds};
+use quartermaster_testkit::{Command, require, unix_seconds};
 
 use crate::harness::Cluster;
 use crate::node::BINARY;
@@ -18,6 +18,8 @@ fn fits(shown: &str, line: &str) -> bool {
 
 #[test]
 fn the_tutorial_works_as_it_is_written() {
+    require!(Faketime);
+
     // A dev node always uses UTC, and the tutorial shows the usage of one day, so all clocks are set to noon.
     let offset = format!("+{}h", (36 - unix_seconds() / 3_600 % 24) % 24);
     let mut cluster = Cluster::dev();

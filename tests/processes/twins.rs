@@ -7,13 +7,13 @@ use quartermaster_testkit::{wait_for, wait_for_text};
 
 use crate::backups::rescue;
 use crate::files::copy;
-use crate::formation::HOSTS;
 use crate::harness::Cluster;
 use crate::node::Node;
 use crate::prepared::{lose_disk, prepare, prepared_with};
+use crate::self_formed_cluster::HOSTS;
 
 fn stop(node: &mut Node) {
-    node.stop().succeeds();
+    node.stop();
 }
 
 fn replace_data(node: &mut Node, with: &Path) {

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead, BufReader, Read, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{self, Child, ChildStdout, Stdio};
@@ -10,7 +10,8 @@ use std::process::{self, Child, ChildStdout, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::environment::reset_umask;
-use crate::prerequisites::faketime_library;
+use crate::prerequisites::{check_program, faketime_library};
+use crate::wait::with_timeout;
 use crate::{Output, wait_for};
 
 /// A builder for a child process. Tests use it instead of [`std::process::Command`].
@@ -21,6 +22,7 @@ impl Command {
     /// Returns a command that inherits only `PATH`. It has no input and no home directory, and its output is captured.
     pub fn new(program: impl AsRef<OsStr>) -> Command {
         reset_umask();
+        check_program(program.as_ref());
 
         let mut command = process::Command::new(program);
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
@@ -99,11 +101,17 @@ impl Command {
         self
     }
 
-    /// Runs the command until it exits.
+    /// Runs the command until it exits. Kills it and panics after [`crate::TIMEOUT`].
     #[track_caller]
     pub fn run(self) -> Output {
         let (command, child) = self.start();
-        Output { command, raw: child.wait_with_output().expect("cannot read the output") }
+        let pid = Pid::from_child(&child);
+
+        let Some(raw) = with_timeout(|| child.wait_with_output()) else {
+            kill_process(pid, Signal::KILL).expect("cannot kill the process");
+            panic!("`{command}` timed out");
+        };
+        Output::new(command, raw.expect("cannot read the output"))
     }
 
     /// Starts the command in the background. Use [`Command::log_to`] if it prints more than a pipe can hold.
@@ -175,7 +183,13 @@ impl Process {
     /// Returns the next line of standard output, without its line break. Panics if there is none.
     #[track_caller]
     pub fn read_line(&mut self) -> String {
-        match self.stdout.as_mut().expect("standard output is not piped").lines().next() {
+        let mut pipe = self.stdout.take().expect("standard output is not piped");
+        let Some((line, pipe)) = with_timeout(move || (pipe.by_ref().lines().next(), pipe)) else {
+            panic!("timed out waiting for a line from `{}`", self.command);
+        };
+        self.stdout = Some(pipe);
+
+        match line {
             Some(line) => line.expect("cannot read from the process"),
             None => panic!("expected another line: {:?}", self.wait()),
         }
@@ -188,15 +202,21 @@ impl Process {
             self.child.try_wait().expect("cannot get the exit status").ok_or_else(|| self.command.clone())
         });
 
-        let mut raw = process::Output { status, stdout: Vec::new(), stderr: Vec::new() };
-        if let Some(pipe) = &mut self.stdout {
-            pipe.read_to_end(&mut raw.stdout).expect("cannot read standard output");
-        }
-        if let Some(pipe) = &mut self.child.stderr {
-            pipe.read_to_end(&mut raw.stderr).expect("cannot read standard error");
-        }
-        Output { command: self.command.clone(), raw }
+        let stdout = read_to_end(self.stdout.take());
+        let stderr = read_to_end(self.child.stderr.take());
+        Output::new(self.command.clone(), process::Output { status, stdout, stderr })
     }
+}
+
+/// Reads the rest of a pipe, which the children of an ended process may still hold open.
+#[track_caller]
+fn read_to_end(pipe: Option<impl Read + Send + 'static>) -> Vec<u8> {
+    let Some(mut pipe) = pipe else { return Vec::new() };
+    let read = with_timeout(move || {
+        let mut bytes = Vec::new();
+        pipe.read_to_end(&mut bytes).map(|_| bytes)
+    });
+    read.expect("timed out reading the output").expect("cannot read the output")
 }
 
 impl Drop for Process {

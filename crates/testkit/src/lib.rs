@@ -6,7 +6,7 @@
 //! | wait for a condition | [`wait_for`] |
 //! | send an HTTP request | [`exchange`] |
 //! | mock an HTTP server | [`MockServer`] |
-//! | give up on a missing prerequisite | [`skip`] |
+//! | skip a test whose prerequisite is missing | [`require!`], or [`skip`] |
 //! | test the domain rules | [`world`], [`history`] and [`invariants`] |
 //!
 //! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness.rs`.
@@ -27,6 +27,6 @@ pub use environment::{free_address, noon_zone, temp_dir, unix_seconds};
 pub use http::{Response, exchange, exchange_raw, parse_response};
 pub use mock::{MockRequest, MockServer, Reaction};
 pub use output::{Output, assert_contains};
-pub use prerequisites::{client_library, lint_metrics, skip};
+pub use prerequisites::{Prerequisite, client_library, lint_metrics, skip};
 pub use rustix::process::Signal;
 pub use wait::{TIMEOUT, wait_for, wait_for_async, wait_for_text};

@@ -6,11 +6,19 @@ use serde_json::Value;
 
 /// The result of a command. Assertions can be chained, and show the command and its output if they fail.
 pub struct Output {
-    pub(crate) command: String,
-    pub(crate) raw: process::Output,
+    command: String,
+    raw: process::Output,
 }
 
 impl Output {
+    /// Panics if the command has panicked, because a test that expects a failure would otherwise pass.
+    #[track_caller]
+    pub(crate) fn new(command: String, raw: process::Output) -> Output {
+        let output = Output { command, raw };
+        assert!(!output.stderr().contains("panicked at"), "the command panicked: {output:?}");
+        output
+    }
+
     /// Returns the exit code, or `None` if a signal ended the process.
     pub fn code(&self) -> Option<i32> {
         self.raw.status.code()

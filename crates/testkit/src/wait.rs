@@ -1,5 +1,6 @@
 //! Waiting for a condition instead of sleeping for a fixed time.
 
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// The time after which a test is considered to hang. It is generous, because the machine may be overloaded.
@@ -35,6 +36,13 @@ pub fn wait_for_text(expected: &str, mut read: impl FnMut() -> String) {
         let text = read();
         if text.contains(expected) { Ok(()) } else { Err(text) }
     });
+}
+
+/// Runs a blocking call on another thread, and returns `None` if it has not finished after [`TIMEOUT`].
+pub(crate) fn with_timeout<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    std::thread::spawn(move || drop(sender.send(call())));
+    receiver.recv_timeout(TIMEOUT).ok()
 }
 
 #[track_caller]

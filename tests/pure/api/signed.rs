@@ -120,7 +120,7 @@ fn shown_statuses(dialect: &str) -> BTreeSet<String> {
 }
 
 /// Of both products' documentation, and a few more. A node without a majority (503) is shown by
-/// `processes/licenses.rs`, no license in force (404) and too long a body (413) below.
+/// `processes/vendor_licenses.rs`, no license in force (404) and too long a body (413) below.
 #[test]
 fn every_documented_status_code_is_shown() {
     let redis = ["GET 200", "GET 404", "PUT 200", "PUT 400", "PUT 406", "GET 401", "PUT 403", "DELETE 405"];

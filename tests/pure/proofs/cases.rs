@@ -7,6 +7,7 @@ use quartermaster::domain::refusal::Refusal;
 use quartermaster::domain::seat::SeatCommand;
 use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster::duration::millis;
+use quartermaster_testkit::require;
 use serde_json::{Value, json};
 
 use super::customer::{Customer, DAY, HOUR, MINUTE, NEW, OLD, OLD_RELEASES, live, saved, time};
@@ -81,6 +82,8 @@ impl Site {
 
 #[tokio::test]
 async fn borrows_end_with_the_top_up_that_gave_their_seats() {
+    require!(Library("cryptography-51.0.1"));
+
     for (rules, hours) in [(RULES_7, [2_160; 5]), (NEWEST_RULES, [2_160, 1, 1, 1, 1])] {
         let mut site = Site::new(rules, &[(1, 0, json!({})), (4, 0, json!({"expires": expires(HOUR)}))]);
         for hours in hours {
@@ -92,6 +95,8 @@ async fn borrows_end_with_the_top_up_that_gave_their_seats() {
 
 #[tokio::test]
 async fn borrows_without_a_site_end_with_the_seats_or_workers_of_a_top_up_too() {
+    require!(Library("cryptography-51.0.1"));
+
     let unbound = |expires: Value| json!({"sites": null, "grace": null, "borrow_for": null, "expires": expires});
     let site = Site::new(NEWEST_RULES, &[(2, 4, unbound(Value::Null)), (4, 40, unbound(expires(HOUR)))]);
     for (workers, hours) in [(3, 48), (2, 1), (1, 48), (1, 1)] {
@@ -101,6 +106,8 @@ async fn borrows_without_a_site_end_with_the_seats_or_workers_of_a_top_up_too() 
 
 #[tokio::test]
 async fn the_workers_of_a_returned_seat_count_until_its_proof_ends() {
+    require!(Library("cryptography-51.0.1"));
+
     let mut site = Site::new(NEWEST_RULES, &[(5, 40, json!({}))]);
     site.borrow(Some(30), 7 * DAY).await;
     site.give_back(1);
@@ -115,6 +122,8 @@ async fn the_workers_of_a_returned_seat_count_until_its_proof_ends() {
 
 #[tokio::test]
 async fn a_saved_proof_counts_again_when_time_is_set_back() {
+    require!(Library("cryptography-51.0.1"));
+
     let mut site = Site::new(NEWEST_RULES, &[(1, 0, json!({}))]);
     site.borrow(None, 7 * DAY).await;
     site.customer.set_clock(30 * DAY as i64);
@@ -128,6 +137,8 @@ async fn a_saved_proof_counts_again_when_time_is_set_back() {
 
 #[tokio::test]
 async fn running_programs_go_on_after_a_top_up_only_where_a_seat_is_free() {
+    require!(Library("cryptography-51.0.1"));
+
     let mut site = Site::new(NEWEST_RULES, &[(2, 0, json!({})), (2, 0, json!({"expires": expires(HOUR)}))]);
     for verdict in ["75m", "75m", "60m", "60m"] {
         assert_eq!(site.start(None).await, verdict);
@@ -142,6 +153,8 @@ async fn running_programs_go_on_after_a_top_up_only_where_a_seat_is_free() {
 
 #[tokio::test]
 async fn a_renewal_carries_as_many_programs_as_it_has_seats_with_their_features() {
+    require!(Library("cryptography-51.0.1"));
+
     let first = json!({"expires": expires(HOUR), "features": ["gpu"]});
     let renewal = |features: &[&str]| json!({"starts": time(BEGIN + HOUR), "features": features});
     let mut site = Site::new(NEWEST_RULES, &[(3, 0, first), (2, 0, renewal(&["gpu"])), (9, 0, renewal(&[]))]);
@@ -151,6 +164,8 @@ async fn a_renewal_carries_as_many_programs_as_it_has_seats_with_their_features(
 
 #[tokio::test]
 async fn a_smaller_issue_keeps_the_oldest_programs_and_counts_saved_proofs() {
+    require!(Library("cryptography-51.0.1"));
+
     let issue = |number: u64| json!({"id": CONTRACT, "issue": number});
     let mut site = Site::new(NEWEST_RULES, &[(5, 0, issue(1))]);
     site.borrow(None, 2 * DAY).await;
@@ -166,6 +181,8 @@ async fn a_smaller_issue_keeps_the_oldest_programs_and_counts_saved_proofs() {
 
 #[tokio::test]
 async fn a_trial_does_not_reduce_the_terms_of_a_paid_license() {
+    require!(Library("cryptography-51.0.1"));
+
     let trial = json!({"expires": expires(30 * DAY), "grace": 0, "borrow_for": 0});
     let paid = json!({"expires": expires(20 * DAY), "features": ["gpu"], "releases_until": "2027-12-31"});
     let mut site = Site::new(NEWEST_RULES, &[(1, 0, trial), (2, 0, paid)]);
@@ -178,6 +195,8 @@ async fn a_trial_does_not_reduce_the_terms_of_a_paid_license() {
 
 #[tokio::test]
 async fn a_seat_leaves_a_trial_with_more_features_to_be_borrowed() {
+    require!(Library("cryptography-51.0.1"));
+
     let trial = json!({"expires": expires(30 * DAY), "features": ["gpu", "mesh"], "borrow_for": 0});
     let mut site = Site::new(NEWEST_RULES, &[(1, 0, trial), (2, 0, json!({"features": ["gpu"]}))]);
     let proof = site.borrow(None, 2 * HOUR).await.1;
@@ -186,6 +205,8 @@ async fn a_seat_leaves_a_trial_with_more_features_to_be_borrowed() {
 
 #[tokio::test]
 async fn a_new_release_runs_on_the_seats_that_cover_it_beside_a_perpetual_license() {
+    require!(Library("cryptography-51.0.1"));
+
     let (perpetual, bought) = (json!({"releases_until": OLD_RELEASES}), json!({"expires": expires(30 * DAY)}));
     let mut site = Site::new(NEWEST_RULES, &[(5, 0, perpetual), (2, 0, bought)]);
     for verdict in ["75m", "75m", "newer_release"] {
@@ -197,6 +218,8 @@ async fn a_new_release_runs_on_the_seats_that_cover_it_beside_a_perpetual_licens
 
 #[tokio::test]
 async fn a_seat_may_have_the_workers_of_two_licenses_while_both_last() {
+    require!(Library("cryptography-51.0.1"));
+
     let mut site = Site::new(NEWEST_RULES, &[(1, 10, json!({})), (1, 10, json!({"expires": expires(HOUR)}))]);
     assert_eq!(site.start(Some(20)).await, "60m");
     site.give_back(1);
@@ -207,6 +230,8 @@ async fn a_seat_may_have_the_workers_of_two_licenses_while_both_last() {
 
 #[tokio::test]
 async fn a_saved_proof_of_rules_7_ends_when_its_own_workers_or_features_do() {
+    require!(Library("cryptography-51.0.1"));
+
     let top_up = (1, 10, json!({"expires": expires(HOUR), "features": ["gpu"]}));
     let renewal = |features: &[&str]| (1, 5, json!({"starts": time(BEGIN + HOUR), "features": features}));
     for (workers, features, verdict) in [(5, &["gpu"][..], "120m gpu"), (6, &["gpu"], "60m gpu"), (5, &[], "60m gpu")] {
@@ -218,6 +243,8 @@ async fn a_saved_proof_of_rules_7_ends_when_its_own_workers_or_features_do() {
 
 #[tokio::test]
 async fn programs_and_saved_proofs_of_rules_7_count_after_the_upgrade() {
+    require!(Library("cryptography-51.0.1"));
+
     let mut site = Site::new(RULES_7, &[(2, 0, json!({}))]);
     site.borrow(None, 2 * DAY).await;
     site.give_back(1);

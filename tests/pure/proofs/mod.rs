@@ -8,6 +8,7 @@ mod verifiers;
 use std::collections::BTreeSet;
 
 use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
+use quartermaster_testkit::require;
 use verifiers::Verifiers;
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -16,6 +17,8 @@ fn setting(name: &str, default: u64) -> u64 {
 
 #[tokio::test]
 async fn valid_proofs_never_exceed_the_licenses() {
+    require!(Library("cryptography-51.0.1"));
+
     let (first, count) = (setting("QM_FIRST_SEED", 1), setting("QM_HISTORIES", 40));
     let (mut verifiers, mut failures) = (Verifiers::start(), Vec::new());
     for seed in first..first + count {
@@ -30,6 +33,8 @@ async fn valid_proofs_never_exceed_the_licenses() {
 
 #[tokio::test]
 async fn the_histories_find_too_many_seats_workers_and_features_under_rules_7() {
+    require!(Library("cryptography-51.0.1"));
+
     let (mut verifiers, mut exceeded) = (Verifiers::start(), BTreeSet::new());
     for seed in 1..=200 {
         exceeded.extend(history::play(seed, RULES_7, &mut verifiers).await.into_keys());

@@ -1,6 +1,6 @@
 //! Compares the parser of Prometheus's text format with the official Python library.
 
-use quartermaster_testkit::{Command, client_library};
+use quartermaster_testkit::{Command, client_library, require};
 use serde_json::{Value, json};
 
 use crate::exposition::{Line, parse};
@@ -31,6 +31,8 @@ print(json.dumps({"text": text, "samples": rows}))
 
 #[test]
 fn the_exposition_parser_agrees_with_prometheus_client() {
+    require!(Library("prometheus-client-0.27.0"));
+
     let python = Command::new("python3").env("PYTHONPATH", client_library("prometheus-client-0.27.0"));
     let theirs = python.arg("-c").arg(PYTHON).run().succeeds().json();
 

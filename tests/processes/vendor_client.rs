@@ -13,7 +13,7 @@ use crate::node::Node;
 ///
 /// The script receives `QM_URLS` (comma-separated), `QM_USER` and `QM_PASSWORD`, and checks the responses itself.
 #[track_caller]
-pub(crate) fn run(package: &str, script: &str, cluster: &Cluster, environment: &[(&str, &str)]) {
+pub(crate) fn run(package: &'static str, script: &str, cluster: &Cluster, environment: &[(&str, &str)]) {
     let library = client_library(package);
     let interpreter = if package.starts_with("js-") {
         Command::new("node").env("NODE_PATH", library.join("node_modules"))

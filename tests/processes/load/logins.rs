@@ -11,9 +11,6 @@ use crate::harness::Cluster;
 
 const LOGINS: usize = 10_000;
 const CLIENTS: usize = 64;
-/// The retries that all logins of a wave share. On a busy machine, a few writes miss their deadline, but a node that
-/// cannot serve this many clients must still fail the test.
-const MAX_RETRIES: usize = LOGINS / 20;
 const ACCOUNTS: usize = 50;
 const PASSWORD: &str = "a password of many";
 /// How much a node's memory may grow with another ten thousand logins: all that remains of them is what idempotency
@@ -27,7 +24,6 @@ fn memories(cluster: &Cluster) -> Vec<u64> {
 /// Sends `count` logins to the nodes in turn, and returns the responses to those that failed.
 fn log_in(cluster: &Cluster, count: usize, user: impl Fn(usize) -> String + Sync) -> Vec<String> {
     let next = AtomicUsize::new(0);
-    let retries = AtomicUsize::new(0);
     let client = || {
         let mut refused = Vec::new();
         loop {
@@ -37,14 +33,7 @@ fn log_in(cluster: &Cluster, count: usize, user: impl Fn(usize) -> String + Sync
             }
             let body = json!({"username": user(number), "password": PASSWORD}).to_string();
             let node = &cluster.nodes[number % cluster.nodes.len()];
-            let result = loop {
-                let result = node.request("POST", "/api/v1/login", "none", body.as_bytes());
-                let is_unavailable = result.as_ref().is_ok_and(|response| matches!(response.status, 503 | 504));
-                if !is_unavailable || retries.fetch_add(1, Ordering::Relaxed) >= MAX_RETRIES {
-                    break result;
-                }
-            };
-            match result {
+            match node.request("POST", "/api/v1/login", "none", body.as_bytes()) {
                 Ok(response) if response.status == 200 => {}
                 other => refused.push(format!("{other:?}")),
             }

@@ -30,7 +30,7 @@ fn with_connections(nodes: usize, connections: usize) -> (Cluster, String) {
 }
 
 fn sessions(cluster: &Cluster) -> Result<Vec<Value>, String> {
-    let page = cluster.request_any("GET", "/api/v1/sessions?type=sim&limit=1000", b"")?.json();
+    let page = cluster.request_any("GET", "/api/v1/sessions?type=sim&limit=1000", b"").json();
     page["items"].as_array().cloned().ok_or_else(|| page.to_string())
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use quartermaster::client::types::Timestamp;
-use quartermaster_testkit::{Command, MockServer, Process, Reaction, Signal, wait_for};
+use quartermaster_testkit::{Command, MockServer, Process, Reaction, Signal, require, wait_for};
 use serde_json::{Value, json};
 
 use crate::backups::{continue_with, restore};
@@ -88,7 +88,7 @@ impl Solver {
         let mut beats = Vec::new();
         wait_for("heartbeats", || {
             assert!(self.0.is_running(), "{:?}", self.0.wait());
-            let page = cluster.request_any("GET", "/api/v1/sessions", b"")?.json();
+            let page = cluster.request_any("GET", "/api/v1/sessions", b"").json();
             let own = page["items"].as_array().into_iter().flatten().find(|seat| seat["client"] != "other");
             beats.extend(own.map(|seat| seat["last_beat"].clone()));
             beats.dedup();
@@ -110,6 +110,8 @@ fn tampering_proxy(node: SocketAddr, change: impl Fn(Value) -> Value + Send + 's
 
 #[test]
 fn the_example_runs_only_with_a_license_signed_by_its_vendor() {
+    require!(Faketime);
+
     let (cluster, other) = (customer(1), customer(1));
     let expires = time_after(&cluster, 30 * 86_400);
     license(&cluster, &json!({"id": CONTRACT, "issue": 1, "releases_until": "2026-11-30"}));

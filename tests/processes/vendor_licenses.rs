@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use quartermaster_testkit::Command;
+use quartermaster_testkit::{Command, require};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
 use crate::node::quartermaster;
-use crate::vendor;
+use crate::vendor_client;
 
 /// An issuer key of the kind, made by the binary under test and trusted; its private half's file.
 fn issuer(cluster: &Cluster, algorithm: &str) -> String {
@@ -35,6 +35,8 @@ fn signed_elsewhere(key: &str, spec: &Value, version: u32) -> String {
 
 #[test]
 fn elasticsearchs_own_clients_work_while_a_node_is_down() {
+    require!(Library("elasticsearch-8.19.3"), Library("elasticsearch-9.5.1"), Program("openssl"));
+
     let mut cluster = Cluster::start(3);
     let key = issuer(&cluster, "rsa");
     let follower = cluster.follower();
@@ -42,7 +44,7 @@ fn elasticsearchs_own_clients_work_while_a_node_is_down() {
     let token = cluster.token.clone();
     for (package, trial) in [("elasticsearch-8.19.3", "left"), ("elasticsearch-9.5.1", "used")] {
         let environment = [("QM_RSA_KEY", key.as_str()), ("QM_TOKEN", token.as_str()), ("QM_TRIAL", trial)];
-        vendor::run(package, "elastic.py", &cluster, &environment);
+        vendor_client::run(package, "elastic.py", &cluster, &environment);
     }
     cluster.restart(follower);
     cluster.wait_until_equal();
@@ -52,6 +54,13 @@ fn elasticsearchs_own_clients_work_while_a_node_is_down() {
 
 #[test]
 fn elasticsearchs_javascript_clients_find_all_nodes_and_compress() {
+    require!(
+        Library("js-elasticsearch-8.19.1"),
+        Library("js-elasticsearch-9.3.4"),
+        Program("openssl"),
+        Program("python3")
+    );
+
     let cluster = Cluster::start(3);
     let key = issuer(&cluster, "rsa");
     for package in ["js-elasticsearch-8.19.1", "js-elasticsearch-9.3.4"] {
@@ -63,12 +72,14 @@ fn elasticsearchs_javascript_clients_find_all_nodes_and_compress() {
             signed_elsewhere(&key, &spec, 5)
         };
         let (platinum, gold) = (license("platinum"), license("gold"));
-        vendor::run(package, "elastic.js", &cluster, &[("QM_PLATINUM", &platinum), ("QM_GOLD", &gold)]);
+        vendor_client::run(package, "elastic.js", &cluster, &[("QM_PLATINUM", &platinum), ("QM_GOLD", &gold)]);
     }
 }
 
 #[test]
 fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
+    require!(Program("openssl"), Program("python3"));
+
     let cluster = Cluster::start(1);
     let key = issuer(&cluster, "rsa");
     let path = cluster.path("independent.json");
@@ -112,6 +123,8 @@ fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
 /// client itself gives up.
 #[test]
 fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
+    require!(Program("openssl"), Program("python3"));
+
     let mut cluster = Cluster::start(3);
     let key = issuer(&cluster, "rsa");
     let spec = json!({
@@ -161,6 +174,8 @@ fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
 
 #[test]
 fn redis_licenses_are_the_same_on_every_node() {
+    require!(Library("redis-enterprise-0.10.0"));
+
     let cluster = Cluster::start(3);
     let key = issuer(&cluster, "ed25519");
     let claims = cluster.path("redis.toml");
@@ -184,7 +199,7 @@ fn redis_licenses_are_the_same_on_every_node() {
     assert!(shown.iter().all(|one| *one == shown[0]), "{shown:?}");
     assert_eq!(shown[0]["license"], text);
     assert_eq!((&shown[0]["shards_limit"], &shown[0]["ram_shards_in_use"]), (&json!(64), &json!(9)));
-    vendor::run("redis-enterprise-0.10.0", "redis.py", &cluster, &[("QM_LICENSE", &text)]);
+    vendor_client::run("redis-enterprise-0.10.0", "redis.py", &cluster, &[("QM_LICENSE", &text)]);
     let metrics = cluster.request(2, "GET", "/metrics", b"").expect("a response");
     let metrics = metrics.text();
     for line in [

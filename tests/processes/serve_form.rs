@@ -3,11 +3,11 @@
 use std::fs;
 use std::net::TcpListener;
 
-use quartermaster_testkit::{Command, wait_for};
+use quartermaster_testkit::{Command, require, wait_for};
 
-use crate::formation::HOSTS;
 use crate::harness::Cluster;
 use crate::node::{Node, tail};
+use crate::self_formed_cluster::HOSTS;
 
 fn assert_refused(node: &mut Node, words: &str) {
     let before = node.log_length();
@@ -83,7 +83,7 @@ fn no_bootstrap_happens_while_another_node_responds_and_a_waiting_node_stops_cle
     let _peer = TcpListener::bind(cluster.nodes[2].peer).expect("a free port");
     cluster.start_all();
     cluster.nodes[0].wait_for_log("a cluster may already exist");
-    assert!(cluster.nodes.iter_mut().all(|node| node.stop().is_success()));
+    cluster.nodes.iter_mut().for_each(Node::stop);
     assert!(!cluster.setup("operator").exists());
 }
 
@@ -111,6 +111,8 @@ fn wrong_flags_and_foreign_files_are_refused() {
 
 #[test]
 fn a_node_with_a_lost_disk_rejoins_peers_that_use_another_ca() {
+    require!(Program("openssl"));
+
     let mut cluster = Cluster::unformed();
     cluster.start_all();
     let (cluster_id, _) = cluster.wait_until_formed();

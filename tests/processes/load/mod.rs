@@ -1,0 +1,5 @@
+//! Tests with many clients. Each runs alone, because it would starve the nodes of other tests.
+
+mod logins;
+mod overload;
+mod splunk;

@@ -1,0 +1,37 @@
+//! Keeps other clusters from running beside a load test under `cargo test`, which runs all tests in one process.
+//! `.config/nextest.toml` does the same for nextest.
+
+use std::cell::RefCell;
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::thread;
+
+static MACHINE: RwLock<()> = RwLock::new(());
+
+#[expect(dead_code, reason = "the guards are only held")]
+enum Turn {
+    Shared(RwLockReadGuard<'static, ()>),
+    Alone(RwLockWriteGuard<'static, ()>),
+}
+
+thread_local! {
+    /// Each test has its own thread, so its turn ends with the test.
+    static TURN: RefCell<Option<Turn>> = const { RefCell::new(None) };
+}
+
+/// Blocks until the current test may start a cluster.
+pub(crate) fn wait_for_turn() {
+    let thread = thread::current();
+    // A thread without a name belongs to a test that may already have its turn.
+    let Some(test) = thread.name() else { return };
+    if TURN.with_borrow(Option::is_some) {
+        return;
+    }
+
+    // A load test that fails poisons the lock.
+    let turn = if test.starts_with("load::") {
+        Turn::Alone(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
+    } else {
+        Turn::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner))
+    };
+    TURN.set(Some(turn));
+}
