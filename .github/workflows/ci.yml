@@ -30,7 +30,7 @@ jobs:
           - steps: clippy client
           - steps: rules
           - steps: unit
-          - steps: pure docs
+          - steps: in_memory docs
           - steps: processes
           - steps: released restore generated browser chart packages
     runs-on: ubuntu-latest

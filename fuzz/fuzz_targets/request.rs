@@ -13,7 +13,7 @@ use quartermaster::domain::command::Command;
 use quartermaster::domain::name::sha256;
 use quartermaster_fuzz::{TRUSTED, requests, seed};
 
-#[path = "../../tests/pure/api/fixture.rs"]
+#[path = "../../tests/in_memory/api/fixture.rs"]
 #[allow(dead_code)]
 mod fixture;
 

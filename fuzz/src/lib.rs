@@ -63,8 +63,8 @@ pub const CLAIMS: [(Format, &str); 10] = [
 /// The issuers of the tests.
 pub static ISSUERS: LazyLock<[SigningKey; 2]> = LazyLock::new(|| {
     [
-        include_str!("../../tests/pure/api/transcripts/issuer.pem"),
-        include_str!("../../tests/pure/api/transcripts/issuer-rsa.pem"),
+        include_str!("../../tests/in_memory/api/transcripts/issuer.pem"),
+        include_str!("../../tests/in_memory/api/transcripts/issuer-rsa.pem"),
     ]
     .map(|pem| SigningKey::from_pem(pem).expect("is a key"))
 });
@@ -107,7 +107,7 @@ pub fn seed(inputs: impl IntoIterator<Item = Vec<u8>>) {
 /// The requests in the tests' transcripts, in the same form: method and target, headers, an empty line, the body.
 #[must_use]
 pub fn requests() -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/pure/api/transcripts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/in_memory/api/transcripts");
     let inside = |folder: &Path| -> Vec<PathBuf> {
         let entries = std::fs::read_dir(folder).into_iter().flatten();
         entries.filter_map(|entry| Some(entry.ok()?.path())).collect()

@@ -28,7 +28,7 @@ class Mutant(NamedTuple):
     tests: list
 
 
-PURE = ["--test", "rules", "--test", "pure"]
+PURE = ["--test", "rules", "--test", "in_memory"]
 LOG = ["--lib", "log"]
 
 MUTANTS = [

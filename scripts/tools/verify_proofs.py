@@ -1,4 +1,4 @@
-"""Give the verdicts of several copies of verify_proof.py on many proofs, for tests/pure/proofs.
+"""Give the verdicts of several copies of verify_proof.py on many proofs, for tests/in_memory/proofs.
 
 The arguments are the issuer's public key and the copies. Each line of the input is a JSON object with the arguments of
 `verify`, and each line of the output is a JSON list with one result for each copy.

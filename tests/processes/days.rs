@@ -1,9 +1,9 @@
 //! A cluster and the documented model must produce the same true-up report for the same sequence of days.
 
 #[expect(dead_code, reason = "the histories in memory use the rest")]
-#[path = "../pure/model/reference.rs"]
+#[path = "../in_memory/model/reference.rs"]
 mod reference;
-#[path = "../pure/model/true_up.rs"]
+#[path = "../in_memory/model/true_up.rs"]
 mod true_up;
 
 use std::fs;

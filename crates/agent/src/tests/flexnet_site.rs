@@ -1,6 +1,6 @@
 //! Simulates a site whose jobs and desktops share a FlexNet server, with the real parser and rules at the default interval.
 //!
-//! `scripts/soak site` runs it for longer.
+//! `scripts/soak properties site` runs it for longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;

@@ -117,7 +117,7 @@ fn many_tokens_expire_in_bounded_steps_and_are_refused_before_that() {
 /// How many slaves `scripts/test` uses in [`a_crowd_survives_a_checkpoint`].
 const SLAVES: u64 = 20_000;
 
-/// Prints how long `apply` takes with many slaves; `scripts/soak crowd` runs it with a million.
+/// Prints how long `apply` takes with many slaves; `scripts/soak properties crowd` runs it with a million.
 #[test]
 fn a_crowd_survives_a_checkpoint() {
     let slaves = std::env::var("QM_SLAVES").map_or(SLAVES, |slaves| slaves.parse().expect("QM_SLAVES is a number"));

@@ -8,7 +8,7 @@ use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_core::signing::{FORMATS, LicenseError, Verdict, inspect, read_license, sign};
 
-const ISSUER: &str = include_str!("../../../../../tests/pure/api/transcripts/issuer.pem");
+const ISSUER: &str = include_str!("../../../../../tests/in_memory/api/transcripts/issuer.pem");
 const CLAIMS: [(Format, &str); 2] = [
     (
         Format::Immuta,

@@ -11,7 +11,7 @@ use quartermaster_core::signing::{read_license, sign};
 const NOW: Moment = Moment(1_795_341_600_000);
 
 fn key() -> SigningKey {
-    SigningKey::from_pem(include_str!("../../../../../tests/pure/api/transcripts/issuer.pem")).expect("is a key")
+    SigningKey::from_pem(include_str!("../../../../../tests/in_memory/api/transcripts/issuer.pem")).expect("is a key")
 }
 
 fn trusted() -> Map<Name, TrustedKey> {

@@ -25,7 +25,7 @@ const ISSUER: &str = include_str!("transcripts/issuer.pem");
 
 #[test]
 fn every_transcript_still_reads_the_same() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pure/api/transcripts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts");
     let entries = |folder: &Path| -> Vec<PathBuf> {
         std::fs::read_dir(folder).expect("is there").map(|entry| entry.expect("reads").path()).collect()
     };

@@ -104,7 +104,7 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
 #[test]
 fn every_response_in_the_transcripts_matches_the_document() {
     let document = closed(document());
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pure/api/transcripts/native");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts/native");
     let (mut good, mut breaches) = (BTreeSet::new(), Vec::new());
     for file in std::fs::read_dir(folder).expect("has transcripts") {
         let text = std::fs::read_to_string(file.expect("is a file").path()).expect("is text");

@@ -67,7 +67,7 @@ fn check(document: &Value, (method, target): (&str, &str), status: &str, respons
 fn every_response_of_the_transcripts_is_read() {
     let (document, mut read) = (document(), 0);
     for file in
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pure/api/transcripts/native")).expect("a folder")
+        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts/native")).expect("a folder")
     {
         let text = fs::read_to_string(file.expect("a file").path()).expect("text");
         for (request, reply) in text.split("===\n").filter_map(|block| block.split_once("---\n")) {

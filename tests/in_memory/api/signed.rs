@@ -105,7 +105,7 @@ fn the_pages_name_the_right_of_each_path() {
 
 /// Method and status of every block in a dialect's transcripts.
 fn shown_statuses(dialect: &str) -> BTreeSet<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pure/api/transcripts").join(dialect);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts").join(dialect);
     let files = std::fs::read_dir(folder).expect("has transcripts");
     let texts = files.map(|file| std::fs::read_to_string(file.expect("is a file").path()).expect("is text"));
     let mut statuses = BTreeSet::new();
