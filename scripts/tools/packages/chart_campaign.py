@@ -30,7 +30,7 @@ from packages.load import CREATE_POOL, Api
 from packages.namespaces import rerun_isolated
 from packages.stack import STEP_SECONDS
 
-IMAGE = "quartermaster:0.5.0"
+IMAGE = "quartermaster:0.6.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
 LIMITS = "--set resources.limits.cpu=1,resources.limits.memory=1Gi"
@@ -178,7 +178,7 @@ def accepted(operator: Operator, release: str) -> None:
         expect(get(f"statefulset/{name}")["spec"]["updateStrategy"] == {"type": "OnDelete"}, f"`{way}` sets the strategy")
 
     for command, strategy in (
-        ("helm rollback release-0 1", "RollingUpdate"),
+        ("helm rollback release-0 1", "RollingUpdate" if release in ("0.3", "0.4") else "OnDelete"),
         ("helm rollback release-0 2", "OnDelete"),
         ("helm upgrade release-0 chart --set rollout.enabled=false", "RollingUpdate"),
         ("helm upgrade release-0 chart --set rollout.enabled=true", "OnDelete"),
@@ -270,8 +270,8 @@ def plain(operator: Operator, release: str) -> None:
 
     with as_installer_of(release):
         slave = install(operator, apply(chart="old-chart"))
-    if release == "0.4":
-        with operator.keeps_majority(slave, "a restart with the 0.4 chart and this build"):
+    if release != "0.3":
+        with operator.keeps_majority(slave, f"a restart with the {release} chart and this build"):
             operator.rolls_out(RESTART, WAIT)
     prepare_server_side_apply(operator, release, "quartermaster")
     with operator.keeps_majority(slave, f"from {release}: broken settings with pod 1 down, and their correction"):

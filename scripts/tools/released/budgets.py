@@ -39,11 +39,14 @@ def folder_of(client: Client) -> Path:
     return client.home / user_files.FOLDER / "shipper"
 
 
+def counters(totals: dict[str, int]) -> str:
+    return "".join(f'log_bytes_total{{sink="store",team="{team}"}} {total}\n' for team, total in totals.items())
+
+
 @contextmanager
 def shipper(client: Client, gate_format: str, **totals: int) -> Iterator[None]:
     """Serves a counter for each team, and configures the agent to scrape it."""
-    metrics = "".join(f'log_bytes_total{{sink="store",team="{team}"}} {total}\n' for team, total in totals.items())
-    with tunnel.serving({"/metrics": metrics}, client.home, client.clock) as connection:
+    with tunnel.serving({"/metrics": counters(totals)}, client.home, client.clock) as connection:
         settings = CONFIG.format(api=client.node.api, format=gate_format, url=tunnel.URL) + connection
         (folder_of(client) / "agent.toml").write_text(settings, encoding="utf-8")
         yield

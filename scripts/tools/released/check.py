@@ -14,7 +14,7 @@ from testkit.client import Client
 from testkit.process import Daemon, run
 from testkit.web import Response
 
-from released import exits, pair, questions, rules_8, surface, user_files
+from released import exits, pair, questions, rules_8, rules_9, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import CORRECTED_RELEASES, correct_accounting, correct_defaults, correct_metrics, corrected
 from released.opened import Opened, opened, unpack
@@ -25,6 +25,7 @@ SETTLE_SECONDS = 20
 FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
 FIRST = "f014c14"
 BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
+BEFORE_RULES_9 = (*BEFORE_RULES_8, "1158ab4")
 RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 """Cluster time in the first release's recorded answers."""
 LATE_SECONDS = 120
@@ -88,11 +89,11 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         unpack(fixtures / "node.tar.gz", at.home, "operator")
         rescued(verdict, at)
     if fixtures.name not in BEFORE_RULES_8:
-        check_rules_8(verdict, binary, fixtures)
+        check_additions(verdict, binary, fixtures)
 
 
-def check_rules_8(verdict: Verdict, binary: Path, fixtures: Path) -> None:
-    """Uses what version 0.4 added, under both the release's rules and the newest ones."""
+def check_additions(verdict: Verdict, binary: Path, fixtures: Path) -> None:
+    """Uses what version 0.4 and later ones added, under both the release's rules and the newest ones."""
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         unpack(fixtures / "pair.tar.gz", Path(folder))
         pair.check(verdict.expect, binary, Path(folder))
@@ -106,6 +107,8 @@ def check_rules_8(verdict: Verdict, binary: Path, fixtures: Path) -> None:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
             rules_8.check(verdict.expect, client)
+            if fixtures.name not in BEFORE_RULES_9:
+                rules_9.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:
@@ -124,8 +127,8 @@ def changes(one: questions.Question, response: Response) -> Iterator[Difference]
     yield from differences(one["kind"], response.content_type, "content type")
     old, new = one["answer"], shown(response)
     if one["path"] == "/api/v1/attention" and response.status == 200:
-        # These items describe the machine and the unfinished upgrade, not the release's data.
-        new["items"] = [item for item in new["items"] if item["topic"] != "cluster"]
+        # Most items about the cluster describe the machine and the unfinished upgrade, not the release's data.
+        new["items"] = [item for item in new["items"] if item["topic"] != "cluster" or item["kind"] == "broad_trust_rule"]
     is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
     if is_native and "json" in one["kind"]:
         old, new = without_wording(old), without_wording(new)

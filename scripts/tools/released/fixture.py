@@ -13,7 +13,7 @@ from testkit.clock import CLOCK_FORMAT, Clock, parse_clock
 from testkit.node import Node, is_at_least, is_first_release
 from testkit.process import Daemon, run
 
-from released import history, identities, pair, prelude, questions, rules_8, user_files
+from released import history, identities, pair, prelude, questions, rules_8, rules_9, user_files
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
@@ -49,6 +49,8 @@ SERVE_PREPARED = 'prepared = "{home}/prepared.node"\n'
 """The setting that version 0.3 added. As with the packaged service, the file need not be there."""
 SERVE_RULES_8 = f"drop_when_full = true\ninitial_retention_bytes = 8589934592\n{identities.JOBS_PROVIDER}"
 """The settings that version 0.4 added."""
+SERVE_RULES_9 = 'machine = "rack-1"\n'
+"""The setting that version 0.5 added."""
 AGENT = """\
 # The agent runs in this file's directory, wherever that is: watched paths must be absolute.
 slave = "AGENT-1"
@@ -109,6 +111,8 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
         client = Client(node, home)
         asked = live(client, first, has_user_files, has_rules_8)
         settings = SERVE + ("" if first else SERVE_LATER) + (SERVE_PREPARED if has_user_files else "")
+        if is_at_least(binary, (0, 5)):
+            settings += SERVE_RULES_9
         provider_files = []
         if has_rules_8:
             settings += SERVE_RULES_8
@@ -133,11 +137,14 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
     begin = ["cluster", "init", "--data-dir", node.data, "--operator-dir", home / "operator", "--name", "released"]
     begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
     client.offline(0, *begin, "--admin-password-file", client.password_file)
+    has_rules_9 = is_at_least(node.binary, (0, 5))
     agent = None
     try:
         node.start()
         if not first:
             prelude.live(client)
+        if has_rules_9:
+            rules_9.begin(client)
         for number, day in enumerate(history.DAYS):
             say(f"license day {number + 1} of {len(history.DAYS)}")
             begun = BEGIN + timedelta(days=number)
@@ -148,12 +155,16 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
                 user_files.watch(client, number)
             if has_rules_8:
                 rules_8.live(client, number)
+            if has_rules_9:
+                rules_9.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 an_hour(node, clock, client)
         history.last_hour(client)
         agent = measure(node.binary, home / "agent", clock, node.api)
         client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
-        asked = rules_8.finish(client) if has_rules_8 else []
+        # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
+        asked = rules_9.finish(client) if has_rules_9 else []
+        asked += rules_8.finish(client) if has_rules_8 else []
         if not first:
             prelude.sign(client)
         asked += user_files.make(client) if has_user_files else []

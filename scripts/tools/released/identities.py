@@ -2,7 +2,8 @@
 
 import base64
 import json
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from http.cookies import SimpleCookie
 from pathlib import Path
@@ -17,6 +18,7 @@ from released.user_files import Expect
 
 FOLDER = "oidc"
 JOBS_ISSUER = "https://jobs.test"
+FORMER_ISSUER = f"{tunnel.URL}/former"
 AUDIENCE = "quartermaster"
 JOBS_PROVIDER = f"""
 [[oidc]]
@@ -27,8 +29,8 @@ keys_file = "{{home}}/{FOLDER}/keys.json"
 """
 PEOPLE_PROVIDER = f"""
 [[oidc]]
-name = "corp"
-issuer = "{tunnel.URL}"
+name = "{{name}}"
+issuer = "{{issuer}}"
 client_id = "{AUDIENCE}"
 redirect = "https://quartermaster.test/ui/oidc/callback"
 """
@@ -74,17 +76,17 @@ def sign_in_job(client: Client, status: int, project: str) -> str:
     return str(client.call(status, "POST", "/api/v1/login/oidc", body, "nobody").get("token", ""))
 
 
-def browse(client: Client, path: str, cookies: dict[str, str]) -> str:
-    """Requests a console page that redirects, updates the cookies, and returns the new location."""
+def browse(client: Client, path: str, cookies: dict[str, str], status: int = 303) -> str:
+    """Requests a console page, updates the cookies, and returns the location to which it redirects."""
     with closing(HTTPConnection(urlsplit(client.node.api).netloc, timeout=30)) as connection:
         connection.request("GET", path, headers={"Cookie": "; ".join(f"{name}={value}" for name, value in cookies.items())})
         response = connection.getresponse()
-        if response.status != 303:
+        if response.status != status:
             raise Problem(f"GET {path} returned {response.status}: {response.read().decode()}")
 
         for header in response.headers.get_all("Set-Cookie", []):
             cookies.update({name: cookie.value for name, cookie in SimpleCookie(header).items()})
-        return response.headers["Location"]
+        return response.headers.get("Location", "")
 
 
 def restart_with(client: Client, settings: str) -> None:
@@ -93,23 +95,39 @@ def restart_with(client: Client, settings: str) -> None:
     client.node.start()
 
 
-def sign_in_person(client: Client, name: str) -> str:
-    """Signs in to the console as the same subject under any name, and returns the login token."""
+@contextmanager
+def people_providers(client: Client, has_former: bool = False) -> Iterator[dict[str, str]]:
+    """Runs the node with the provider `corp`, and optionally with `former`. Yields the pages that they serve."""
     settings = (client.home / "serve.toml").read_text(encoding="utf-8")
     pages = {
         "/.well-known/openid-configuration": json.dumps(METADATA),
+        "/former/.well-known/openid-configuration": json.dumps({**METADATA, "issuer": FORMER_ISSUER}),
         "/keys": (client.home / FOLDER / "keys.json").read_text(encoding="utf-8"),
     }
-    cookies: dict[str, str] = {}
 
     with tunnel.serving(pages, client.home, client.clock) as connection:
-        restart_with(client, settings + PEOPLE_PROVIDER + connection)
-        query = dict(parse_qsl(urlsplit(browse(client, "/ui/oidc/start?provider=corp", cookies)).query))
-        token = id_token(client, iss=tunnel.URL, sub="7", nonce=query["nonce"], preferred_username=name, groups=["web"])
-        pages["/token"] = json.dumps({"id_token": token, "access_token": "access"})
-        browse(client, f"/ui/oidc/callback?code=1&state={query['state']}", cookies)
+        providers = PEOPLE_PROVIDER.format(name="corp", issuer=tunnel.URL) + connection
+        if has_former:
+            providers += PEOPLE_PROVIDER.format(name="former", issuer=FORMER_ISSUER) + connection
+        restart_with(client, settings + providers)
+        yield pages
         restart_with(client, settings)
-    return cookies["__Host-qm"]
+
+
+def sign_in_subject(client: Client, pages: dict[str, str], subject: str, name: str, status: int = 303) -> str:
+    """Signs in to the console through `corp`. Returns the login token, or an empty string if the person is refused."""
+    cookies: dict[str, str] = {}
+    query = dict(parse_qsl(urlsplit(browse(client, "/ui/oidc/start?provider=corp", cookies)).query))
+    token = id_token(client, iss=tunnel.URL, sub=subject, nonce=query["nonce"], preferred_username=name, groups=["web"])
+    pages["/token"] = json.dumps({"id_token": token, "access_token": "access"})
+    browse(client, f"/ui/oidc/callback?code=1&state={query['state']}", cookies, status)
+    return cookies.get("__Host-qm", "")
+
+
+def sign_in_person(client: Client, name: str) -> str:
+    """Signs in to the console as the same subject under any name, and returns the login token."""
+    with people_providers(client) as pages:
+        return sign_in_subject(client, pages, "7", name)
 
 
 def make(client: Client) -> None:

@@ -12,15 +12,17 @@ from pathlib import Path
 from testkit.checks import Problem, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import Clock, parse_clock
-from testkit.node import Node
+from testkit.node import Node, is_at_least
 from testkit.process import run
 
-from released import prelude
+from released import prelude, rules_9
 from released.compare import differences, without_wording
 from released.user_files import Expect
 
 FOLDER = "pair"
 STATEMENT = "/api/v1/statement?from=2026-03-10&to=2026-03-10&cost=100"
+STATEMENTS = {"statement.json": STATEMENT, "indexes.json": f"{STATEMENT}&by=index"}
+"""The request for each saved statement. Usage by index is archived since version 0.5."""
 FAILING_RESOLVER = """\
 #include <netdb.h>
 int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **found) { return EAI_AGAIN; }
@@ -50,6 +52,13 @@ def archive_a_day(client: Client) -> None:
         client.call(201, "POST", "/api/v1/pools", {"name": name, "stack": "enterprise", "quota": 2000, "slaves": [name]})
         client.report(name, 1, size)
 
+    statements = {"statement.json": STATEMENT}
+    if is_at_least(client.node.binary, (0, 5)):
+        statements = STATEMENTS
+        # The pools keep their shares of the cost.
+        rules_9.adjust(client, 204, "2026-03-10", "kept", -300, "main")
+        rules_9.adjust(client, 204, "2026-03-10", "deleted", -100, "main")
+
     prelude.go_to(client, "2026-03-11 10:00:00")
     client.call(204, "DELETE", "/api/v1/pools/deleted")
     # The retention counts closed days, so one jump of the clock would not end it.
@@ -57,7 +66,8 @@ def archive_a_day(client: Client) -> None:
         prelude.go_to(client, f"2026-03-{day} 08:00:00")
         client.report("kept", day, 1)
     prelude.write_checkpoint(client)
-    (client.home / "statement.json").write_text(json.dumps(client.call(200, "GET", STATEMENT)), encoding="utf-8")
+    for name, path in statements.items():
+        (client.home / name).write_text(json.dumps(client.call(200, "GET", path)), encoding="utf-8")
 
 
 def wait_for_file(file: Path) -> None:
@@ -113,10 +123,12 @@ def check_conflict(expect: Expect, node: Node) -> None:
 
 
 def check_statement(expect: Expect, client: Client) -> None:
-    released = json.loads((client.home / "statement.json").read_text(encoding="utf-8"))
+    for file in client.home.glob("*.json"):
+        released = json.loads(file.read_text(encoding="utf-8"))
+        changes = differences(without_wording(released), without_wording(client.call(200, "GET", STATEMENTS[file.name])))
+        expect(f"changes in {file.name} of an archived day", [], list(changes))
+
     statement = client.call(200, "GET", STATEMENT)
-    changes = differences(without_wording(released), without_wording(statement))
-    expect("changes in the statement of an archived day", [], list(changes))
     costs = {pool["name"]: pool["cost_cents"] for pool in statement["pools"] if pool["used_bytes"]}
     expect("the costs of an archived day", {"kept": 7500, "deleted": 2500}, costs)
 

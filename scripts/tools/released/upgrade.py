@@ -5,13 +5,16 @@ step every node must have counted exactly what was acknowledged, and all must ag
 build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
 upgrade is finalized while a node is killed, and the released build must refuse to start.
 
-Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files.
+Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. As soon as the cluster has
+rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Since 0.5, each build also
+catches up from an incremental snapshot of the other.
 
 Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
 
 import argparse
 import random
+import re
 import subprocess
 import threading
 import time
@@ -29,6 +32,9 @@ from testkit.legacy import local, script
 from testkit.node import current_binary, is_at_least, version
 from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
+from testkit.web import request
+
+from released.workload import Workload
 
 demo, usage = script("demo"), script("usage")
 
@@ -46,6 +52,8 @@ REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
 VICTIMS = ("follower", "leader")
 FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
 """For each choice of --formed-by, whether its clusters form from prepared files."""
+LARGE_ROWS = [{"bytes": 1, "source": f"/{number:0240}", "host": f"{number:0240}"} for number in range(400)]
+CATCH_UP_SECONDS = 240.0
 ADMIN = {"username": "admin", "password": PASSWORD}
 
 
@@ -59,6 +67,11 @@ def cluster_view(node: Member) -> Any:
     """Logs in, which is a write, and returns the node's view of the cluster."""
     with closing(local.login(node.api, node.ca, ADMIN)) as api:
         return api.get("cluster")
+
+
+def raft_index(node: Member, name: str) -> float:
+    found = re.search(rf"(?m)^quartermaster_raft_{name}_index\S* (\S+)", request(node.metrics, "GET", "/metrics").text)
+    return float(found[1]) if found else 0
 
 
 def restart(node: Member, binary: Path) -> None:
@@ -77,6 +90,7 @@ class Clients:
 
         self.reporters = [usage.Reporter(self.cluster, first=index, timeout=1.5) for index in range(CLIENTS)]
         self.waits: list[tuple[float, str]] = []
+        self.workload = Workload(cluster) if is_at_least(cluster.binary, (0, 5)) else None
 
     def during(self, what: str, act: Callable[[], None]) -> None:
         """Reports while something happens; afterwards every node must have counted what was acknowledged."""
@@ -85,6 +99,8 @@ class Clients:
             reporter.turn, reporter.apis = index, [None] * len(reporter.apis)
         threads = demo.load(self.cluster, self.fleet, stop, self.reporters, problems)
         try:
+            if self.workload:
+                self.workload.run_round()
             time.sleep(LOAD_SECONDS)
             for reporter in self.reporters:
                 reporter.longest_gap = 0.0
@@ -169,6 +185,27 @@ class Upgrade:
             self.clients.during(f"{first} hands over to {second}", partial(self.hand_over, one, other))
             self.clients.during(f"two nodes die, and {second} elects {first}", partial(self.elect, one, other))
 
+    def catch_up(self, follower: Member, leader: Member) -> None:
+        """Keeps a follower down until the leader has purged the entries that it needs."""
+        self.transfer(leader)
+        follower.stop()
+        known_log = follower.log.stat().st_size
+        last_received = raft_index(leader, "last_log")
+
+        def write_until_purged() -> bool:
+            for _ in range(20):
+                # This slave is in a pool of the workload, so it does not affect the clients' totals.
+                report = {"slave": "lenient@relay", "sequence": next(self.cluster.sequences), "rows": LARGE_ROWS}
+                leader.request("POST", "usage", report)
+            return raft_index(leader, "purged") > last_received
+
+        wait_until("the leader purges its log", write_until_purged, CATCH_UP_SECONDS)
+        self.transfer(leader)
+        follower.start(CATCH_UP_SECONDS)
+        is_incremental = re.search(rb"incremental\W+true", follower.log.read_bytes()[known_log:])
+        expect(is_incremental, f"{follower.name} has received an incremental snapshot")
+        self.clients.during(f"{self.named(follower)} has a snapshot from {self.named(leader)}", lambda: None)
+
     def roll(self, before_last: Callable[[], None]) -> None:
         """Every node gets the new build; after each but the last it goes back once."""
         self.clients.during("all run the old build", lambda: None)
@@ -177,6 +214,9 @@ class Upgrade:
             self.step(node, self.old)
             self.step(node, self.new)
             self.change_leaders(node, self.nodes[-1])
+        if is_at_least(self.old, (0, 5)):
+            self.catch_up(self.nodes[0], self.nodes[-1])
+            self.catch_up(self.nodes[-1], self.nodes[0])
         before_last()
         self.step(self.nodes[-1], self.new)
 
@@ -250,6 +290,7 @@ class Upgrade:
             if len(before) != 1 or after != {newest} or newest <= max(before):
                 raise Problem(f"rules {before} decided before finalizing, {after} decide now")
             say(f"rules {max(before)} became rules {newest}")
+            self.clients.workload = self.clients.workload or Workload(self.cluster)
             self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
         self.verify()
 

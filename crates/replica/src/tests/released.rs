@@ -9,7 +9,7 @@ use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::ledger::open_batch;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::record::{DEMOTED_FORMAT, Stored};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9};
 use quartermaster_testkit::Command;
 
 use crate::apply::journal::stored;
@@ -67,6 +67,12 @@ async fn the_third_releases_log_is_decided_again_record_by_record() {
 async fn the_fourth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("1158ab4", RULES_8, 780, "583395385fccff643060b22f9c176e8b2e22bd49cbfb91225ce304acf891fe59").await;
+}
+
+#[tokio::test]
+async fn the_fifth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("4e5e9b6", RULES_9, 1001, "54cca9c47ed36c40dae95e0e6e19ec16da66996152e0ece90734ec9aa1c1f561").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.

@@ -90,7 +90,7 @@ fn every_link_leads_to_its_heading() {
 
 #[test]
 fn the_links_of_released_alerts_and_hints_lead_somewhere() {
-    for release in ["f014c14", "35f2d7e", "7a7d9ae", "1158ab4"] {
+    for release in ["f014c14", "35f2d7e", "7a7d9ae", "1158ab4", "4e5e9b6"] {
         for link in read(&root().join(format!("tests/released/{release}/links.txt"))).text.lines() {
             let leads =
                 link.split_once('#').map_or(in_tree(link), |(page, anchor)| has_anchor(Path::new(page), anchor));

@@ -1,0 +1,65 @@
+"""Writes that need rules 9, which the upgrade soak repeats in every step so that both builds propose and decide them."""
+
+from testkit.checks import expect_equal
+from testkit.client import Client
+from testkit.cluster import Cluster, Member
+
+from released import access, gates, rules_9, surveys
+
+
+class Workload:
+    def __init__(self, cluster: Cluster[Member]) -> None:
+        self.cluster = cluster
+        self.rounds = 0
+
+        client = self.client(cluster.members[0])
+        client.call(200, "PUT", "/api/v1/user-groups/web-team", {})
+        client.command(0, "user", "create", "nightly", "--role", "seat_holder", "--no-password")
+        gates.configure(client)
+        surveys.bind(client)
+        # The server already lists this job, so it only fits without the spare seat.
+        client.call(200, "PUT", "/api/v1/seats/hpc/binding", {**surveys.BINDING, "spare": 0})
+        surveys.read_server(client)
+        self.long_job = surveys.start_job(client, 201, "ci-1", 12)
+        self.license = client.install(201, "replaced", {"quota": "1GB"})
+        client.check()
+
+    def client(self, node: Member) -> Client:
+        client = Client(node, self.cluster.home)
+        for who in ("admin", "relays"):
+            client.add_token(who, self.cluster.token)
+        return client
+
+    def run_round(self) -> None:
+        """Sends the writes through the next node, and checks that every node shows their results."""
+        self.rounds += 1
+        client = self.client(self.cluster.members[self.rounds % len(self.cluster.members)])
+        state = "closed" if self.rounds % 2 else "near"
+        near_at = f"{self.rounds}%"
+
+        client.call(200, "PATCH", "/api/v1/pools/flapping", {"near_at": near_at})
+        client.call(200, "PUT", "/api/v1/pools/flapping/opening", {"until": "2h"})
+        client.call(204, "DELETE", "/api/v1/pools/flapping/opening")
+        gates.check_in(client, "relay", state)
+        gates.check_in(client, "forgotten", "closed")
+        client.call(204, "DELETE", "/api/v1/agents/forgotten")
+
+        client.report("flapping@relay", self.rounds, 10, epoch=gates.TRANSIENT)
+        rules_9.adjust(client, 204, client.call(200, "GET", "/api/v1/cluster")["day"], "flapping", -self.rounds)
+
+        client.call(200, "PUT", "/api/v1/seats/hpc/binding", surveys.BINDING)
+        surveys.read_server(client, mesh_seats=self.rounds)
+        surveys.run_jobs(client)
+
+        rules = [access.INTENDED, access.UNINTENDED]
+        client.call(200, "PUT", "/api/v1/users/nightly/trust", {"rules": rules, "intended": [rules[self.rounds % 2]]})
+        text = client.sign(f"round-{self.rounds}", {"label": f"Round {self.rounds}", "quota": "1GB"})
+        self.license = client.call(201, "POST", f"/api/v1/licenses/{self.license}/replace", text).get("id")
+        client.check()
+
+        for node in self.cluster.members:
+            pool = node.request("GET", "pools/flapping").json()
+            expect_equal((pool["gate"]["state"], pool["gate"]["near_at"]), (state, near_at), f"the gate on {node.name}")
+            expect_equal(pool["adjusted_bytes"], 9 * self.rounds, f"the adjusted usage on {node.name}")
+            sessions = node.request("GET", "sessions?type=hpc").json()["items"]
+            expect_equal([session["seat"] for session in sessions], [self.long_job], f"the jobs on {node.name}")
