@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::signing::claims::ClaimsFile;
-use quartermaster::signing::{FORMATS, inspect, read_license, sign};
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::{FORMATS, inspect, read_license, sign};
 use quartermaster_fuzz::{CLAIMS, NOW, TRUSTED, issuer, seed};
 
 /// A digit for the format, then the claims.

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::agent::exposition::{Line, parse};
+use quartermaster_agent::exposition::{Line, parse};
 use quartermaster_fuzz::seed;
 
 const SEEDS: [&str; 3] = [

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::signing::keys::{PublicKey, SigningKey};
+use quartermaster_core::signing::keys::{PublicKey, SigningKey};
 use quartermaster_fuzz::{ISSUERS, seed};
 
 fn seeds() -> Vec<Vec<u8>> {

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::signing::{elastic, inspect, read_license};
+use quartermaster_core::signing::{elastic, inspect, read_license};
 use quartermaster_fuzz::{DOCUMENTS, KNOWN, TRUSTED, seed};
 
 fuzz_target!(

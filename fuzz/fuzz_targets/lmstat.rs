@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::agent::flexnet::{parse, parse_expiries};
+use quartermaster_agent::flexnet::{parse, parse_expiries};
 use quartermaster_fuzz::seed;
 
 const SEEDS: [&[u8]; 2] = [

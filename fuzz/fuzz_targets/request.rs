@@ -8,9 +8,9 @@ use std::cell::RefCell;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use libfuzzer_sys::fuzz_target;
-use quartermaster::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::name::sha256;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
+use quartermaster_core::domain::command::Command;
 use quartermaster_fuzz::{TRUSTED, requests, seed};
 
 #[path = "../../tests/in_memory/api/fixture.rs"]

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster::agent::rlm::parse;
+use quartermaster_agent::rlm::parse;
 use quartermaster_fuzz::seed;
 
 const SEED: &[u8] = include_bytes!("../../crates/agent/src/tests/status_samples/rlmstat.txt");

@@ -4,7 +4,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use libfuzzer_sys::fuzz_target;
-use quartermaster::signing::{inspect, read_license};
+use quartermaster_core::signing::{inspect, read_license};
 use quartermaster_fuzz::{ISSUERS, TRUSTED, seed};
 
 /// Signatures with the correct layout of each kind, but invalid.

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use quartermaster::domain::license::issuer_key::TrustedKey;
-use quartermaster::domain::license::{Format, LicenseId};
-use quartermaster::domain::name::{Map, Name, hex, sha256};
-use quartermaster::domain::time::Moment;
-use quartermaster::signing::claims::ClaimsFile;
-use quartermaster::signing::keys::SigningKey;
-use quartermaster::signing::{read_license, sign};
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::{Format, LicenseId};
+use quartermaster_core::domain::name::{Map, Name, hex};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::{read_license, sign};
 
 /// The time at which everything is signed: 2026-11-22T10:00:00Z.
 pub const NOW: Moment = Moment(1_795_341_600_000);

@@ -41,7 +41,7 @@ MUTANTS = [
     ),
     Mutant(
         "remembered report ids are not in the checkpoint",
-        "crates/core/src/domain/checkpoint.rs",
+        "crates/core/src/domain/engine/checkpoint.rs",
         "chunked(state.report_ids.by_time().iter(),",
         "chunked(state.report_ids.by_time().iter().take(0),",
         [PURE],
@@ -63,7 +63,7 @@ MUTANTS = [
     ),
     Mutant(
         "a write holds the view that let it in",
-        "crates/api/src/api/submit.rs",
+        "crates/api/src/submit.rs",
         "self.view.take().map_or(",
         "self.view.as_ref().map_or(",
         [PURE],
@@ -259,21 +259,21 @@ MUTANTS = [
     ),
     Mutant(
         "remembered idempotency keys are not in the checkpoint",
-        "crates/core/src/domain/checkpoint.rs",
+        "crates/core/src/domain/engine/checkpoint.rs",
         "chunked(state.replies.keys.iter(),",
         "chunked(state.replies.keys.iter().take(0),",
         [PURE],
     ),
     Mutant(
         "tokens are not in the checkpoint",
-        "crates/core/src/domain/checkpoint.rs",
+        "crates/core/src/domain/engine/checkpoint.rs",
         "chunked(state.accounts.tokens.by_id().values(),",
         "chunked(state.accounts.tokens.by_id().values().take(0),",
         [PURE],
     ),
     Mutant(
         "an intent that is proposed again is done again",
-        "crates/core/src/domain/deduplication.rs",
+        "crates/core/src/domain/engine/deduplication.rs",
         "    let (seq, at) = state.replies.intents.get(id)?;",
         "    let (seq, at) = state.replies.intents.get(id).filter(|_| false)?;",
         [PURE],
@@ -287,7 +287,7 @@ MUTANTS = [
     ),
     Mutant(
         "a rule reads the clock",
-        "crates/core/src/domain/ledger.rs",
+        "crates/core/src/domain/engine/ledger.rs",
         "            for intent in chunk.drain(..) {\n                self.state.now = stamp.at;",
         "            for intent in chunk.drain(..) {\n"
         "                let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);\n"

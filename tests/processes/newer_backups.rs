@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster::backup::{self, Head};
-use quartermaster::domain::state::{NEWEST_RULES, State};
-use quartermaster::identity::{ClusterCa, NodeIdentity, Signer};
+use quartermaster_api::backup;
+use quartermaster_api::backup::Head;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, Signer};
 use quartermaster_testkit::{MockServer, Output, Reaction, temp_dir};
 
 use crate::node::quartermaster;

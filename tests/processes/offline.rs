@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use quartermaster::codec;
-use quartermaster::config::NodeFile;
-use quartermaster::domain::cluster::InitCluster;
-use quartermaster::identity::{NodeIdentity, hosts};
+use quartermaster_core::codec;
+use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_server::config::NodeFile;
+use quartermaster_system::identity::{NodeIdentity, hosts};
 use quartermaster_testkit::free_address;
 
 use crate::files::contains_text;

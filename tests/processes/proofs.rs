@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster::client::types::{SEAT_PROOF_TITLE, Timestamp};
 use quartermaster::client::{Expected, Program};
-use quartermaster::identity::{NodeIdentity, Signer};
+use quartermaster_system::identity::{NodeIdentity, Signer};
 use quartermaster_testkit::{Command, client_library, require};
 use serde_json::{Value, json};
 

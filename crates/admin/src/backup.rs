@@ -11,6 +11,7 @@ use quartermaster_api::backup::{self, BackupError, Contents, Head};
 use quartermaster_client::Request;
 use quartermaster_client::types::SavedBackup;
 use quartermaster_core::domain::state::State;
+use quartermaster_system::open_files::lock;
 use quartermaster_system::room::{Keep, is_check_due};
 use serde_json::{Value, json};
 
@@ -175,10 +176,10 @@ impl WorkDir {
     fn create(within: &Path, file: &Path) -> io::Result<WorkDir> {
         let path = within.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
         if path.is_dir() {
-            files::lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
+            lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
         }
         fs::DirBuilder::new().mode(0o700).create(&path)?;
-        Ok(WorkDir { _lock: files::lock(fs::File::open(&path)?)?, path })
+        Ok(WorkDir { _lock: lock(fs::File::open(&path)?)?, path })
     }
 }
 

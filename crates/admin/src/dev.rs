@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use quartermaster_client::types::NewKey;
 use quartermaster_client::{Client, ClientConfig, Credential, Request, Secret};
+use quartermaster_console::Manual;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_server::config::{Manual, NodeConfig, Settings};
-use quartermaster_server::node::{self, Member};
+use quartermaster_replica::types::Member;
+use quartermaster_server::config::{NodeConfig, Settings};
+use quartermaster_server::node;
 use quartermaster_server::setup::{self, NewCluster};
 
 use super::{Failure, files, now, print};

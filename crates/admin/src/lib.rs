@@ -15,12 +15,12 @@ mod tests;
 use std::path::Path;
 use std::process::ExitCode;
 
-use quartermaster_api::audit::Found;
 use quartermaster_cli::server::{Server, ServerCommand, VerifiedJournal};
 use quartermaster_cli::{
     Context, Failure, blocking, download, files, new_credential, now, print, prompt, report, runtime, status, warnings,
 };
-use quartermaster_server::config::Manual;
+use quartermaster_console::Manual;
+use quartermaster_presentation::audit::Found;
 use quartermaster_server::node;
 
 type Cli = quartermaster_cli::Cli<FullServer>;

@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quartermaster_replica::durable;
-use quartermaster_server::config::{ConfigError, Manual, NodeConfig, NodeFile, Settings};
+use quartermaster_console::Manual;
+use quartermaster_server::config::{ConfigError, NodeConfig, NodeFile, Settings};
 use quartermaster_server::node;
 use quartermaster_server::setup::form::Form;
 use quartermaster_server::setup::{self, bootstrap};
+use quartermaster_system::durable;
 
 use super::{Failure, dev};
 use crate::exit::failure;

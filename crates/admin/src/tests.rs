@@ -267,7 +267,7 @@ fn every_command_in_the_docs_is_accepted() {
 
 #[test]
 fn a_hint_works_for_a_name_that_begins_with_a_dash() {
-    use quartermaster_api::health::{option, with_name};
+    use quartermaster_presentation::health::{option, with_name};
     for name in ["web", "--yes", "-x"] {
         for hint in [
             with_name("source show", name, ""),

@@ -1,26 +1,26 @@
 //! `--at`: the commands that support as-of queries, and the cluster's status at an earlier time.
 
 use quartermaster_client::{Request, types};
-use quartermaster_common::fields::pointer;
+use quartermaster_presentation::fields::pointer;
 use serde_json::json;
 
+use super::account::role::RoleCommand as Role;
+use super::account::token::TokenCommand as Token;
+use super::account::user::UserCommand as User;
+use super::account::user_group::UserGroupCommand as UserGroup;
 use super::cluster::ClusterCommand as Cluster;
+use super::cluster::settings::SettingsCommand as Settings;
 use super::config::ConfigCommand as Config;
-use super::group::GroupCommand as Group;
 use super::journal::JournalCommand as Journal;
-use super::key::KeyCommand as Key;
 use super::license::LicenseCommand as License;
+use super::license::group::GroupCommand as Group;
+use super::license::key::KeyCommand as Key;
 use super::pool::PoolCommand as Pool;
 use super::print::{self, Field, ITEMS, Kind};
-use super::role::RoleCommand as Role;
 use super::seat::SeatCommand as Seat;
-use super::settings::SettingsCommand as Settings;
 use super::slave::SlaveCommand as Slave;
 use super::source::SourceCommand as Source;
-use super::token::TokenCommand as Token;
 use super::usage::UsageCommand as Usage;
-use super::user::UserCommand as User;
-use super::user_group::UserGroupCommand as UserGroup;
 use super::{Command, Context, Failure, Response, Server, dispatch};
 
 const CLUSTER: [Field; 7] = [

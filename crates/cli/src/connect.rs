@@ -381,7 +381,7 @@ impl ClientOptions {
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
         super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token);
         let client = Client::with_server_name(config, proxy, self.tls_server_name())?;
-        let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
+        let client = if self.dry_run { client.with_changes(super::dry_run::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,
             None => client,

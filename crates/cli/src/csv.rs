@@ -1,6 +1,6 @@
 //! CSV output: one row per item, with the API's field names as the header.
 
-use quartermaster_common::csv::{BOM, quoted};
+use quartermaster_presentation::csv::{BOM, quoted};
 use serde_json::Value;
 
 use super::list::in_list;

@@ -28,9 +28,11 @@ impl Part {
         let path = name.with_added_extension("part");
         let create = || {
             if let Ok(left) = File::open(&path) {
-                files::lock(left).and_then(|_locked| fs::remove_file(&path))?;
+                quartermaster_system::open_files::lock(left).and_then(|_locked| fs::remove_file(&path))?;
             }
-            files::lock(OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?)
+            quartermaster_system::open_files::lock(
+                OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?,
+            )
         };
         let file = create().map_err(|error| cannot_write(name, &error))?;
         Ok(Part { path, name: name.to_owned(), file })

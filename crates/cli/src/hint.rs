@@ -2,7 +2,7 @@
 
 use quartermaster_client::ApiError;
 use quartermaster_client::types::ID_TOKEN_REJECTED;
-use quartermaster_common::refusal_messages::{describe, describe_not_found};
+use quartermaster_presentation::refusal_messages::{describe, describe_not_found};
 
 pub(super) const LOGIN: &str =
     "sign in: quartermaster login --addr URL --ca FILE --user NAME; or add --token-file FILE";

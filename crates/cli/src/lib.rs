@@ -3,72 +3,45 @@
 //!
 //! This crate does not depend on the server. Its public modules are for the `admin` crate, which does; see [`server`].
 
+pub(super) mod account;
+pub(super) mod accounting;
 mod agent;
-mod agent_check;
 mod as_of;
 mod bench;
-mod changes;
 mod cluster;
-mod compare;
 mod config;
 mod connect;
 mod contexts;
 mod csv;
 pub mod download;
+pub(super) mod dry_run;
 mod exit;
-mod explain;
 pub mod files;
-mod group;
-mod health;
+pub(super) mod gate;
 pub mod help;
 mod hint;
 mod journal;
-mod key;
 mod labels;
 mod layout;
 mod license;
-mod license_help;
-mod license_mix;
-mod license_summary;
-mod license_vendor;
 mod list;
-mod login;
 mod man;
-mod message;
 pub mod new_credential;
-mod oidc;
-mod period;
 mod pool;
-mod pool_gate;
-mod position;
 pub mod print;
 pub mod prompt;
-mod renewals;
-mod replay;
 pub mod report;
-mod report_file;
 mod response;
-mod role;
 mod search;
 mod seat;
 pub mod server;
-mod settings;
 mod slave;
 mod source;
-mod source_feature;
-mod stack;
-mod statement;
 pub mod status;
 mod times;
 pub mod tips;
-mod token;
 mod toml_file;
 mod usage;
-mod usage_adjust;
-mod usage_headroom;
-mod usage_history;
-mod user;
-mod user_group;
 pub mod warnings;
 
 use std::ffi::OsString;
@@ -79,7 +52,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use connect::ClientOptions;
 pub use exit::{Exit, Failure};
 use print::{Format, Output};
-use quartermaster_common::build_info;
+use quartermaster_presentation::build_info;
 use response::Response;
 pub use server::NoServer;
 use server::{Server, ServerCommand as _};
@@ -127,13 +100,13 @@ enum Command<S: Server> {
     License(license::LicenseCommand),
     /// Manage the issuer keys that are trusted to sign licenses
     #[command(subcommand)]
-    Key(key::KeyCommand),
+    Key(license::key::KeyCommand),
     /// List license groups and choose the active one
     #[command(subcommand)]
-    Group(group::GroupCommand),
+    Group(license::group::GroupCommand),
     /// Show stacks, which combine the quotas of licenses of the same kind
     #[command(subcommand)]
-    Stack(stack::StackCommand),
+    Stack(license::stack::StackCommand),
     /// Manage pools, which divide a stack's daily quota
     #[command(subcommand)]
     Pool(pool::PoolCommand),
@@ -150,29 +123,29 @@ enum Command<S: Server> {
     #[command(subcommand)]
     Usage(usage::UsageCommand),
     /// Show who used how much in a period, and split a cost among them
-    Statement(statement::StatementCommand),
+    Statement(accounting::statement::StatementCommand),
     /// Show which licenses expire soon, and how many seats and how much volume were needed
-    Renewals(renewals::RenewalsCommand),
+    Renewals(accounting::renewal::RenewalsCommand),
     /// List current warnings and violations
     #[command(subcommand)]
-    Message(message::MessageCommand),
+    Message(license::message::MessageCommand),
     /// Manage users
     #[command(subcommand)]
-    User(user::UserCommand),
+    User(account::user::UserCommand),
     /// Manage groups of users
     #[command(subcommand)]
-    UserGroup(user_group::UserGroupCommand),
+    UserGroup(account::user_group::UserGroupCommand),
     /// Manage roles, which are named sets of permissions
     #[command(subcommand)]
-    Role(role::RoleCommand),
+    Role(account::role::RoleCommand),
     /// Manage API tokens
     #[command(subcommand)]
-    Token(token::TokenCommand),
+    Token(account::token::TokenCommand),
     /// Check the OpenID Connect providers that jobs and people sign in through
     #[command(subcommand)]
-    Oidc(oidc::OidcCommand),
+    Oidc(account::oidc::OidcCommand),
     /// Sign in to a cluster and save the login for later commands
-    Login(login::Login),
+    Login(account::login::Login),
     /// Sign out and revoke the saved token
     #[command(after_help = "Examples:\n  quartermaster logout")]
     Logout,
@@ -181,13 +154,13 @@ enum Command<S: Server> {
     Whoami,
     /// Switch between saved logins
     #[command(subcommand)]
-    Context(login::ContextCommand),
+    Context(account::login::ContextCommand),
     /// Export the cluster's configuration to a file, or apply one
     #[command(subcommand)]
     Config(config::ConfigCommand),
     /// Show and change cluster-wide settings
     #[command(subcommand)]
-    Settings(settings::SettingsCommand),
+    Settings(cluster::settings::SettingsCommand),
     /// Read and verify the tamper-evident journal of all changes
     #[command(subcommand)]
     Journal(journal::JournalCommand),
@@ -199,7 +172,7 @@ enum Command<S: Server> {
     Bench(bench::command::Bench),
     /// Check whether a node is alive or ready
     #[command(subcommand)]
-    Health(health::HealthCommand),
+    Health(cluster::health::HealthCommand),
     /// Print a shell completion script
     #[command(after_help = "Examples:\n  quartermaster completion bash > /etc/bash_completion.d/quartermaster")]
     Completion {
@@ -425,8 +398,8 @@ async fn dispatch<S: Server>(command: Command<S>, context: &Context) -> Result<(
         Command::Token(command) => command.run(context).await,
         Command::Oidc(command) => command.run(context).await,
         Command::Login(login) => login.run(context).await,
-        Command::Logout => login::logout(context).await,
-        Command::Whoami => user::UserCommand::Whoami.run(context).await,
+        Command::Logout => account::login::logout(context).await,
+        Command::Whoami => account::user::UserCommand::Whoami.run(context).await,
         Command::Context(command) => command.run(context),
         Command::Config(command) => command.run(context).await,
         Command::Settings(command) => command.run(context).await,

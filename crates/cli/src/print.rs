@@ -9,9 +9,8 @@ use quartermaster_client::types::{Page, PoolGate};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::native::rfc3339;
 use quartermaster_system::room;
-use quartermaster_types::duration;
-use quartermaster_types::quantity;
 use quartermaster_types::text::{controls_terminal, escape_controls};
+use quartermaster_types::{duration, quantity};
 use rustix::fs::{FileType, fstat};
 use serde_json::Value;
 

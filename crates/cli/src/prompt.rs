@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 
 use quartermaster_client::Secret;
-use quartermaster_common::credentials::TOKEN_PREFIX;
+use quartermaster_presentation::credentials::TOKEN_PREFIX;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use super::{Failure, files};
@@ -46,7 +46,7 @@ pub fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret,
 
 /// Returns a random password that is never shown.
 pub(super) fn unknown_password() -> Secret {
-    Secret::new(&format!("{}{}", quartermaster_common::credentials::DISCARDED, uuid::Uuid::new_v4()))
+    Secret::new(&format!("{}{}", quartermaster_presentation::credentials::DISCARDED, uuid::Uuid::new_v4()))
 }
 
 /// Prompts for a secret. `flag` is the option to suggest if there is no terminal.

@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quartermaster_client::Request;
-use quartermaster_common::audit::report::{self, Verified};
 use quartermaster_core::codec::sha256::Hashing;
 use quartermaster_core::domain::name::hex;
+use quartermaster_presentation::audit::report::{self, Verified};
 use quartermaster_system::room::CheckedWriter;
 use serde_json::json;
 
 use super::download::Part;
-use super::position::{self, refused};
+use super::journal::position;
+use super::journal::position::refused;
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, blocking, files};
-use crate::period::PeriodOptions;
+use crate::accounting::period::PeriodOptions;
 
 /// Timeout for a node to read all audit records or to prepare a backup.
 pub const TIMEOUT: Duration = Duration::from_secs(600);

@@ -6,8 +6,8 @@ use std::fmt::Debug;
 use std::path::Path;
 
 use clap::Args;
-use quartermaster_common::audit::Found;
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_presentation::audit::Found;
 
 use super::{Context, Failure};
 

@@ -5,8 +5,8 @@ use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_common::fields::pointer;
-use quartermaster_common::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
+use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
 use quartermaster_types::quantity::{exact, human};
 use serde::de::DeserializeOwned;
 use serde_json::json;

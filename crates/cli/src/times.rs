@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quartermaster_client::types::Timestamp;
 use quartermaster_client::{Client, ClientConfig, Credential, IdToken, Proxy, Request};
-use quartermaster_common::fields::name;
+use quartermaster_presentation::fields::name;
 use quartermaster_system::zone::Zone;
 
 /// Maximum time to wait for the cluster's time zone.

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use futures_util::stream;
-use quartermaster_api::api::response::Response;
-use quartermaster_api::csv;
-use quartermaster_api::fields::{name, names};
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
+use quartermaster_presentation::csv;
+use quartermaster_presentation::fields::{name, names};
 use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;

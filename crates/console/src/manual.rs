@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
-use quartermaster_api::api::response::Response;
+use quartermaster_api::response::Response;
 
 use super::api::{Problem, Result};
 use super::assets;

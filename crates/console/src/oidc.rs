@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use quartermaster_api::api::Context;
-use quartermaster_api::api::oidc_login::{self, SignInError};
-use quartermaster_api::api::request::{Head, split_query};
-use quartermaster_api::api::response::Response;
 use quartermaster_api::auth::oidc::{Attempt, CALLBACK_PATH, OidcError, Provider};
 use quartermaster_api::auth::token;
+use quartermaster_api::oidc_login::SignInError;
+use quartermaster_api::request::{Head, split_query};
+use quartermaster_api::response::Response;
+use quartermaster_api::{Context, oidc_login};
 use tokio::time::Instant;
 
 use super::api::Problem;

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use hyper::StatusCode;
-use quartermaster_api::api::request::Head;
-use quartermaster_api::api::response::Response;
+use quartermaster_api::request::Head;
+use quartermaster_api::response::Response;
 
 /// A path on this node, with its query.
 #[derive(Debug, Clone)]

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use quartermaster_api::api::response::Response;
 use quartermaster_api::auth::Credentials;
+use quartermaster_api::response::Response;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::{hex, sha256};
-use quartermaster_replica::{Consistency, Zone};
+use quartermaster_core::domain::name::hex;
+use quartermaster_replica::Consistency;
+use quartermaster_system::zone::Zone;
 use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
 use quartermaster_types::duration;
 use tokio::time::Instant;

@@ -7,8 +7,8 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use quartermaster_core::domain::checkpoint::encode_chunks;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::checkpoint::encode_chunks;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};

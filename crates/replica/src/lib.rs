@@ -35,12 +35,9 @@ pub use node::stats::Stats;
 pub use node::status::{MemberStatus, Status};
 pub use node::{in_memory, offline};
 pub use peers::messages::Build;
-pub use quartermaster_system::identity;
-pub use quartermaster_system::zone::{Zone, is_zone};
 pub use read::as_of;
 pub use read::published_state::Readers;
 pub use read::view::View;
-pub use store::durable;
 pub use types::{
     CertificateStatus, Consistency, NodeDetails, NodeHealth, Obstacles, Page, PageBack, Phase, ShortPast, Unavailable,
 };

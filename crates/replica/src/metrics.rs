@@ -7,8 +7,7 @@ mod exposition;
 
 use ::metrics::{Key, KeyName, Label, SharedString};
 pub use exposition::Exposition;
-use metrics_exporter_prometheus::BuildError;
-use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -57,7 +57,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("quartermaster::agent::usage_log", "quartermaster_agent::scan::usage_log"),
     ("quartermaster::agent", "quartermaster_agent"),
     ("quartermaster::api", "quartermaster_api::api"),
-    ("quartermaster::audit", "quartermaster_common::audit"),
+    ("quartermaster::audit", "quartermaster_presentation::audit"),
     ("quartermaster::auth", "quartermaster_api::auth"),
     ("quartermaster::backup", "quartermaster_api::backup"),
     ("quartermaster::client", "quartermaster_client"),
@@ -111,6 +111,18 @@ const SYSTEM_ALIASES: &[(&str, &str)] = &[
     ("quartermaster_server::node::logging", "quartermaster_system::logging"),
     ("quartermaster_server::node::open_files", "quartermaster_system::open_files"),
     ("quartermaster_server::node::systemd", "quartermaster_system::systemd"),
+];
+
+/// The module that contained the HTTP APIs in 0.5, and those of its submodules that log. A filter for it must not
+/// select the rest of the crate, or turning it off would also hide failed logins.
+const FORMER_API_MODULE: &str = "quartermaster_api::api";
+const API_MODULES: [&str; 4] = ["error", "native", "nuix", "splunk"];
+
+/// Maps former paths below [`FORMER_API_MODULE`] to their current paths.
+const API_ALIASES: &[(&str, &str)] = &[
+    ("::native::handlers::audit", "::native::handlers::journal::audit"),
+    ("::native::handlers::backup", "::native::handlers::cluster::backup"),
+    ("::native::handlers::usage_stream", "::native::handlers::usage::stream"),
 ];
 
 /// An error that prevents logging from starting.
@@ -178,6 +190,15 @@ fn directives(filter: &str) -> (String, Vec<String>) {
 fn resolve_aliases(directive: String) -> Vec<String> {
     let (old, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
     let new = resolve_alias(old.to_owned());
+    match new.strip_prefix(FORMER_API_MODULE) {
+        Some("") => return API_MODULES.map(|module| format!("quartermaster_api::{module}{rest}")).into(),
+        Some(path) => {
+            let moved = replace_prefix(path, API_ALIASES);
+            return vec![format!("quartermaster_api{}{rest}", moved.as_deref().unwrap_or(path))];
+        }
+        None => {}
+    }
+
     let is_submodule = |alias: &str| alias.strip_prefix(old).is_some_and(|tail| tail.starts_with("::"));
     let moved = ALIASES.iter().filter(|(alias, target)| is_submodule(alias) && !target.starts_with(&new));
     moved.map(|(_, target)| *target).chain([new.as_str()]).map(|target| format!("{target}{rest}")).collect()
@@ -233,7 +254,13 @@ mod tests {
             (" Warning , quartermaster = Err", "warn,quartermaster=error"),
             ("quartermaster", "quartermaster"),
             ("quartermaster::http=debug,2", "quartermaster_server::http=debug,2"),
-            ("quartermaster::api::native,quartermaster::client", "quartermaster_api::api::native,quartermaster_client"),
+            ("quartermaster::api::native,quartermaster::client", "quartermaster_api::native,quartermaster_client"),
+            ("quartermaster_api::api::native::handlers::audit", "quartermaster_api::native::handlers::journal::audit"),
+            (
+                "quartermaster_api::api=off",
+                "quartermaster_api::error=off,quartermaster_api::native=off,quartermaster_api::nuix=off,\
+                 quartermaster_api::splunk=off",
+            ),
             ("quartermaster::replica::peers=debug", "quartermaster_replica::peers=debug"),
             ("error,quartermaster::agent::login", "error,quartermaster_agent::send::login"),
             ("quartermaster::cli::cluster::form=warn", "quartermaster_server::setup::form=warn"),

@@ -1,24 +1,26 @@
 //! A ledger for tests, with a calendar without time zones, sample licenses, and sequential intent ids.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quartermaster_core::codec::Malformed;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::ledger::{Applied, Ledger, encode_batch, open_batch};
+use quartermaster_core::domain::engine::ledger::{Applied, Ledger, encode_batch, open_batch};
+use quartermaster_core::domain::engine::record::{Outcome, Stored};
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::term::LevelLimit;
 use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Term};
-use quartermaster_core::domain::name::{Name, Set, sha256};
-use quartermaster_core::domain::record::{Outcome, Stored};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
-use quartermaster_core::domain::source_verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
-use std::sync::Arc;
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Noon of some day.

@@ -52,7 +52,7 @@ app.kubernetes.io/instance: {{ (index . 0).Release.Name | quote }}
 {{- end }}
 
 {{/* The part of the pod spec that the nodes, the rollout pod and Jobs share. */}}
-{{- define "quartermaster.commonPodSpec" -}}
+{{- define "quartermaster.presentationPodSpec" -}}
 # Service links would add environment variables that start with QUARTERMASTER_.
 enableServiceLinks: false
 {{- with .Values.podSecurityContext }}

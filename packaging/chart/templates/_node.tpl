@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "quartermaster.withLabels" (list (include "quartermaster.labels" .) .Values.podLabels) | nindent 4 }}
   annotations: {{- toYaml $annotations | nindent 4 }}
 spec:
-  {{- include "quartermaster.commonPodSpec" . | nindent 2 }}
+  {{- include "quartermaster.presentationPodSpec" . | nindent 2 }}
   {{- with .Values.serviceAccountName }}
   serviceAccountName: {{ quote . }}
   {{- end }}

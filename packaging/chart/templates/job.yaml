@@ -42,7 +42,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "quartermaster.commonPodSpec" . | nindent 6 }}
+      {{- include "quartermaster.presentationPodSpec" . | nindent 6 }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}

@@ -59,7 +59,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "quartermaster.commonPodSpec" . | nindent 6 }}
+      {{- include "quartermaster.presentationPodSpec" . | nindent 6 }}
       serviceAccountName: {{ $name }}
       containers:
         - name: rollout

@@ -1,7 +1,7 @@
 //! Tests for the list of items that need attention.
 
-use quartermaster::domain::license::License;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::license;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! Tests for the changes that a dry run reports.
 
-use quartermaster::domain::name::hex;
+use quartermaster_core::domain::name::hex;
 use quartermaster_testkit::world::{issuer, license, seats};
 use serde_json::{Value, json};
 
@@ -60,7 +60,7 @@ async fn licenses_change_quotas_seats_features_and_violations() {
     assert_eq!(activated[..2], ["group Enterprise active true false", "group Free active false true"]);
 
     let mut lenient = license("lenient", 0);
-    if let quartermaster::domain::license::Term::Meter(meter) = &mut lenient.terms[0] {
+    if let quartermaster_core::domain::license::Term::Meter(meter) = &mut lenient.terms[0] {
         meter.max_violations = 9;
     }
     let remove = format!("DELETE licenses/{}", hex(&lenient.id));

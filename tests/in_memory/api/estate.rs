@@ -2,10 +2,10 @@
 
 use std::cell::Cell;
 
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::License;
-use quartermaster::domain::record::Outcome;
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::license::License;
 use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! One account's requests cannot affect the usage or views of others, and add a bounded amount to the journal.
 
-use quartermaster::replica::Page;
+use quartermaster_replica::Page;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};

@@ -8,17 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use hyper::{HeaderMap, Method};
-use quartermaster::api::request::{Body, Head, Raw, Request};
-use quartermaster::api::response::{Content, Response};
-use quartermaster::api::{Context, DialectId, Limits};
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::cluster::InitCluster;
-use quartermaster::domain::cluster::node::NodeAddress;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::state::NEWEST_RULES;
-use quartermaster::domain::time::{Calendar, Day, Moment, Stamp};
-use quartermaster::replica::Replica;
-use quartermaster::replica::in_memory::InMemory;
+use quartermaster_api::request::{Body, Head, Raw, Request};
+use quartermaster_api::response::{Content, Response};
+use quartermaster_api::{Context, DialectId, Limits};
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
+use quartermaster_replica::Replica;
+use quartermaster_replica::in_memory::InMemory;
 use tokio::time::Instant;
 
 /// The administrator's password.
@@ -80,7 +80,7 @@ impl Cluster {
     /// Grants what a new cluster grants itself.
     pub(super) fn begin(&self) {
         let grants = |command: &Command| matches!(command, Command::GrantBuiltin { .. });
-        for command in quartermaster::domain::cluster::initial_commands().into_iter().filter(grants) {
+        for command in quartermaster_core::domain::cluster::initial_commands().into_iter().filter(grants) {
             let actor = Actor { user: "system".into(), credential: Credential::System };
             self.in_memory.submit(actor, None, command);
         }

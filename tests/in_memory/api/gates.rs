@@ -1,7 +1,7 @@
 //! Tests for the gates of pools, their agents, and transient slaves.
 
-use quartermaster::domain::command::Command;
-use quartermaster::domain::slave::Report;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::slave::Report;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 

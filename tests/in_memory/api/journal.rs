@@ -1,7 +1,7 @@
 //! Tests for journal searches and positions.
 
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::command::Command;
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::command::Command;
 use serde_json::{Value, json};
 
 use super::fixture::Cluster;

@@ -1,6 +1,6 @@
 //! Tests for filtering the journal by time, object and class.
 
-use quartermaster::domain::name::hex;
+use quartermaster_core::domain::name::hex;
 use quartermaster_testkit::world::{license, seats};
 use serde_json::{Value, json};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use hyper::header::CONTENT_LENGTH;
-use quartermaster::api::offload::Offload;
-use quartermaster::http::limits::Limits;
-use quartermaster::http::listener::Listener;
-use quartermaster::http::{ServerState, Serves};
+use quartermaster_api::offload::Offload;
+use quartermaster_server::http::limits::Limits;
+use quartermaster_server::http::listener::Listener;
+use quartermaster_server::http::{ServerState, Serves};
 use quartermaster_testkit::lint_metrics;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -315,7 +315,7 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scrape_passes_promtool() {
-    let recorder = quartermaster::metrics::Recorder::install().expect("this process has no other recorder");
+    let recorder = quartermaster_replica::metrics::Recorder::install().expect("this process has no other recorder");
     let cluster = Cluster::new();
     let key = serde_json::json!({"public_key": super::transcripts::public_key()}).to_string();
     for (path, body) in [("keys", key), ("licenses", super::transcripts::license("enterprise"))] {

@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use hyper::HeaderMap;
-use quartermaster::api::{Context, Limits};
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::state::NEWEST_RULES;
-use quartermaster::replica::Replica;
+use quartermaster_api::{Context, Limits};
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_replica::Replica;
 use serde_json::{Value, json};
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};

@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use hyper::HeaderMap;
-use quartermaster::domain::account::MAX_TOKENS_PER_USER;
-use quartermaster::domain::account::user::{Actor, Credential, UserCommand};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::name::{Name, Set};
+use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
+use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{Name, Set};
 
 use super::fixture::{Cluster, HASH, PASSWORD, basic};
 

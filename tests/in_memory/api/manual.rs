@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use hyper::HeaderMap;
-use quartermaster::api::Needs;
-use quartermaster::api::native::routes::ROUTES;
-use quartermaster::config::Settings as NodeSettings;
-use quartermaster::domain::account::user_group;
-use quartermaster::domain::cluster::node;
-use quartermaster::domain::cluster::settings::ChangeSettings;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::issuer_key;
-use quartermaster::domain::record::Outcome;
-use quartermaster::domain::{account, license, pool, seat, slave};
-use quartermaster::projection::usage::MAX_NAMES_PER_DAY;
+use quartermaster_api::Needs;
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_core::domain::account::user_group;
+use quartermaster_core::domain::cluster::node;
+use quartermaster_core::domain::cluster::settings::ChangeSettings;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::license::issuer_key;
+use quartermaster_core::domain::{account, license, pool, seat, slave};
+use quartermaster_core::projection::usage::MAX_NAMES_PER_DAY;
+use quartermaster_server::config::Settings as NodeSettings;
 use quartermaster_testkit::world::World;
 use serde_json::Value;
 

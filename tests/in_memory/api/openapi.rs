@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quartermaster::api::native::openapi::document;
-use quartermaster::api::native::routes::ROUTES;
-use quartermaster::api::{DialectId, router};
+use quartermaster_api::native::openapi::document;
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_api::{DialectId, router};
 use serde_json::{Value, json};
 
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than

@@ -1,8 +1,7 @@
 //! Tests for the owners of pools, who see their pools and slaves without the `view` right.
 
-use quartermaster::api::DialectId;
-use quartermaster::api::Needs;
-use quartermaster::domain::command::Command;
+use quartermaster_api::{DialectId, Needs};
+use quartermaster_core::domain::command::Command;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};

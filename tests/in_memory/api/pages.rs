@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quartermaster::api::{immuta, nuix};
+use quartermaster_api::{immuta, nuix};
 
 /// Method and path of each row of a page's table of routes.
 fn listed(dialect: &str) -> BTreeSet<(String, String)> {

@@ -3,12 +3,12 @@
 use hyper::HeaderMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quartermaster::api::native::routes::ROUTES;
-use quartermaster::domain::account::user::{Actor, Credential, UserCommand};
-use quartermaster::domain::cluster::restore::RestoreCluster;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::name::hex;
-use quartermaster::domain::time::Moment;
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::time::Moment;
 use serde_json::{Value, json};
 
 use super::fixture::{BEGIN, Cluster, HASH, PASSWORD, basic, stamp};

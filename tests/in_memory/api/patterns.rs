@@ -1,6 +1,6 @@
 //! Tests for slave patterns in pools and in the bindings of users.
 
-use quartermaster::domain::command::Command;
+use quartermaster_core::domain::command::Command;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, REST, lines};

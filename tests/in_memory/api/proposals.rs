@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method};
-use quartermaster::api::Call;
-use quartermaster::api::native::routes::ROUTES;
-use quartermaster::api::request::{Body, Head, Raw};
-use quartermaster::api::router::PathParams;
-use quartermaster::auth::{Caller, Credentials};
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::name::Set;
-use quartermaster::domain::record::Outcome;
-use quartermaster::domain::refusal::Refusal;
-use quartermaster::replica::Replica;
+use quartermaster_api::Call;
+use quartermaster_api::auth::{Caller, Credentials};
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_api::request::{Body, Head, Raw};
+use quartermaster_api::router::PathParams;
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_replica::Replica;
 use quartermaster_testkit::world::report;
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! Tests for the messages and hints of refusals.
 
-use quartermaster::api::refusal_messages::describe;
 use quartermaster::client::types::Refusal;
+use quartermaster_presentation::refusal_messages::describe;
 use serde_json::{Value, json};
 
 use super::fixture::{Cluster, PASSWORD};

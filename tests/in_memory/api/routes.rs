@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use hyper::HeaderMap;
-use quartermaster::api::router::Route;
-use quartermaster::api::{DialectId, Needs};
-use quartermaster::domain::cluster::builtin_roles;
+use quartermaster_api::router::Route;
+use quartermaster_api::{DialectId, Needs};
+use quartermaster_core::domain::cluster::builtin_roles;
 
 use super::fixture::{Cluster, PASSWORD, basic};
 

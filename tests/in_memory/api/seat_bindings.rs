@@ -1,10 +1,10 @@
 //! Tests for seat types that are bound to a feature of another license server.
 
-use quartermaster::domain::account::user::{Actor, Credential};
-use quartermaster::domain::checkpoint::{Loader, encode_chunks};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::record::Outcome;
-use quartermaster::domain::refusal::Refusal;
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 

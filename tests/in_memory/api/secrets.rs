@@ -2,9 +2,10 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quartermaster::api::native::journal_view;
-use quartermaster::domain::name::{hex, sha256};
-use quartermaster::domain::record::Record;
+use quartermaster_api::native::journal_view;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::engine::record::Record;
+use quartermaster_core::domain::name::hex;
 use quartermaster_testkit::history;
 
 use super::fixture::{Cluster, PASSWORD};

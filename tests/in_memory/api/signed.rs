@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use hyper::HeaderMap;
-use quartermaster::api::router::Route;
-use quartermaster::api::{Needs, elastic, redis};
-use quartermaster::domain::license::Format;
-use quartermaster::domain::time::Moment;
-use quartermaster::signing::claims::ClaimsFile;
-use quartermaster::signing::keys::SigningKey;
+use quartermaster_api::router::Route;
+use quartermaster_api::{Needs, elastic, redis};
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::keys::SigningKey;
 
 use super::fixture::{BEGIN, Cluster};
 
@@ -44,7 +44,7 @@ pub(super) fn filled(text: &str) -> String {
 
 fn signed(format: Format, key: &SigningKey, claims: &str) -> String {
     let claims = ClaimsFile::parse(claims).expect("are claims");
-    quartermaster::signing::sign(format, key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_core::signing::sign(format, key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 fn elastic_license(claims: &str) -> String {

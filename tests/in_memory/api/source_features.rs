@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use quartermaster::domain::record::Stored;
-use quartermaster::replica::Page;
+use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_replica::Page;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::HeaderMap;
-use quartermaster::api::splunk::routes::{COMMON_ARGS, ENDPOINTS, Endpoint, LIST_ARGS};
+use quartermaster_api::splunk::routes::{COMMON_ARGS, ENDPOINTS, Endpoint, LIST_ARGS};
 use serde_json::Value;
 
 use super::fixture::{Cluster, PASSWORD, basic};
@@ -161,7 +161,7 @@ async fn every_documented_write_does_what_its_line_says() {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    quartermaster::domain::name::hex(bytes).to_uppercase()
+    quartermaster_core::domain::name::hex(bytes).to_uppercase()
 }
 
 /// A path of the route with something in its braces.

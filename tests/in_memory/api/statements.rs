@@ -1,9 +1,9 @@
 //! Tests for statements and the renewal view, with figures that were worked out by hand. `model/statements` checks
 //! random histories.
 
-use quartermaster::domain::accounting::Accounting;
-use quartermaster::domain::license::License;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::accounting::Accounting;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 

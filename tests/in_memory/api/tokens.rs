@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::state::RULES_7;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::RULES_7;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

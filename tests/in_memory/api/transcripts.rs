@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use quartermaster::domain::license::Format;
-use quartermaster::domain::license::issuer_key::Algorithm;
-use quartermaster::domain::time::Moment;
-use quartermaster::signing::FORMATS;
-use quartermaster::signing::claims::ClaimsFile;
-use quartermaster::signing::keys::SigningKey;
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::FORMATS;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::keys::SigningKey;
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
@@ -239,7 +239,7 @@ pub(super) fn license(words: &str) -> String {
         let guid = "7B1F0E1C-9E0A-4C39-8F11-1D2E3F405162";
         let claims = format!("type = \"{kind}\"\nquota = \"10GB\"\nguid = \"{guid}\"\nlabel = \"Example <Corp>\"\n");
         let claims = ClaimsFile::parse(&claims).expect("are claims");
-        return quartermaster::signing::sign(Format::Splunk, &key, claims, Moment(BEGIN)).expect("can be signed");
+        return quartermaster_core::signing::sign(Format::Splunk, &key, claims, Moment(BEGIN)).expect("can be signed");
     }
     if let ["seats", product, count, workers] = words.split(' ').collect::<Vec<_>>()[..] {
         let claims = format!(
@@ -247,7 +247,7 @@ pub(super) fn license(words: &str) -> String {
              description = \"Review\"\ncount = {count}\nworkers = {workers}\n"
         );
         let claims = ClaimsFile::parse(&claims).expect("are claims");
-        return quartermaster::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed");
+        return quartermaster_core::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed");
     }
     let (stack, quota) = words.split_once(' ').unwrap_or((words, "1GB"));
     let claims = format!(
@@ -255,7 +255,7 @@ pub(super) fn license(words: &str) -> String {
          label = \"test\"\nowner = \"Example Corp\"\n"
     );
     let claims = ClaimsFile::parse(&claims).expect("are claims");
-    quartermaster::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_core::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 /// A document of `FORMAT CLAIM; CLAIM`, the claims in TOML.
@@ -264,7 +264,7 @@ pub(super) fn signed(words: &str) -> String {
     let format = FORMATS.iter().find(|(name, _)| *name == format).expect("is a format").1;
     let claims = ClaimsFile::parse(&claims.replace("; ", "\n")).expect("are claims");
     let key = SigningKey::from_pem(ISSUER).expect("is a key");
-    quartermaster::signing::sign(format, &key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_core::signing::sign(format, &key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 #[test]

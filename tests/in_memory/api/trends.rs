@@ -1,10 +1,10 @@
 //! Usage by hour, its changes from week to week, and the forecast.
 
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::License;
-use quartermaster::domain::time::Moment;
-use quartermaster::projection::slave_usage::MAX_SLAVES_PER_DAY;
-use quartermaster::projection::usage::MAX_NAMES_PER_DAY;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::slave_usage::MAX_SLAVES_PER_DAY;
+use quartermaster_core::projection::usage::MAX_NAMES_PER_DAY;
 use quartermaster_testkit::world::{license, report, seats};
 use serde_json::json;
 

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster::api::DialectId;
-use quartermaster::api::native::openapi::document;
 use quartermaster::client::types;
+use quartermaster_api::DialectId;
+use quartermaster_api::native::openapi::document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -66,8 +66,8 @@ fn check(document: &Value, (method, target): (&str, &str), status: &str, respons
 #[test]
 fn every_response_of_the_transcripts_is_read() {
     let (document, mut read) = (document(), 0);
-    for file in
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts/native")).expect("a folder")
+    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts/native"))
+        .expect("a folder")
     {
         let text = fs::read_to_string(file.expect("a file").path()).expect("text");
         for (request, reply) in text.split("===\n").filter_map(|block| block.split_once("---\n")) {

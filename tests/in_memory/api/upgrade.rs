@@ -2,11 +2,11 @@
 
 use hyper::HeaderMap;
 use hyper::header::USER_AGENT;
-use quartermaster::domain::license::Format;
-use quartermaster::domain::time::Moment;
-use quartermaster::signing::claims::ClaimsFile;
-use quartermaster::signing::keys::SigningKey;
-use quartermaster::signing::sign;
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::sign;
 use serde_json::{Value, json};
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic};

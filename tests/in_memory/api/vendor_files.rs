@@ -2,11 +2,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quartermaster::domain::license::Format;
-use quartermaster::domain::time::Moment;
-use quartermaster::signing::keys::SigningKey;
-use quartermaster::signing::vendor::VendorLicense;
-use quartermaster::signing::{inspect, sign};
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::vendor::VendorLicense;
+use quartermaster_core::signing::{inspect, sign};
 use serde_json::json;
 
 use super::estate::Estate;

@@ -1,7 +1,7 @@
 //! Verdicts in cases where the granted use understates the demand. `model/verdicts` replays random histories.
 
-use quartermaster::domain::license::License;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{license, seats};
 use serde_json::{Value, json};
 

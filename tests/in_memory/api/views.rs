@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{HeaderMap, Method};
-use quartermaster::api::Call;
-use quartermaster::api::native::routes::ROUTES;
-use quartermaster::api::request::{Body, Head, Raw};
-use quartermaster::api::router::PathParams;
-use quartermaster::auth::Credentials;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::BuiltinGrant;
-use quartermaster::replica::Consistency;
+use quartermaster_api::Call;
+use quartermaster_api::auth::Credentials;
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_api::request::{Body, Head, Raw};
+use quartermaster_api::router::PathParams;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::BuiltinGrant;
+use quartermaster_replica::Consistency;
 use tokio::time::Instant;
 
 use super::fixture::{Cluster, PASSWORD};

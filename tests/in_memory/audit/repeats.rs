@@ -1,9 +1,9 @@
 //! Refusals that have no audit records of their own are still counted exactly.
 
-use quartermaster::audit::report::{Scope, verify};
-use quartermaster::domain::cluster::time::SetTime;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::audit::report::{Scope, verify};
 use quartermaster_testkit::world::{DAY_MS, World, seats, stamp};
 
 use super::{Audited as _, Keys, files};

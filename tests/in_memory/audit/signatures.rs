@@ -5,11 +5,12 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quartermaster::audit::report::{Part, Report, Scope, verify, verify_stream};
-use quartermaster::audit::{Chain, Found, Position};
-use quartermaster::domain::name::{hex, sha256};
-use quartermaster::domain::record::Stored;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::audit::report::{Part, Report, Scope, verify, verify_stream};
+use quartermaster_presentation::audit::{Chain, Found, Position};
 use quartermaster_testkit::world::World;
 
 use super::{Audited as _, Keys, dispute, files};

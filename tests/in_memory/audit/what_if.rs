@@ -2,17 +2,17 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quartermaster::domain::account::user::UserCommand;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::ledger::Ledger;
-use quartermaster::domain::name::Set;
-use quartermaster::domain::pool::{CreatePool, Members, Quota};
-use quartermaster::domain::record::{Outcome, Record};
-use quartermaster::domain::seat::SeatCommand;
-use quartermaster::projection::slave_usage::SlaveDays;
-use quartermaster::projection::usage::{UsageHistory, totals_on};
-use quartermaster::projection::what_if::seats::SeatReplay;
-use quartermaster::projection::what_if::volume::{Meter, replay};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::ledger::Ledger;
+use quartermaster_core::domain::engine::record::{Outcome, Record};
+use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::projection::slave_usage::SlaveDays;
+use quartermaster_core::projection::usage::{UsageHistory, totals_on};
+use quartermaster_core::projection::what_if::seats::SeatReplay;
+use quartermaster_core::projection::what_if::volume::{Meter, replay};
 use quartermaster_testkit::world::{World, seats};
 
 use super::Audited as _;

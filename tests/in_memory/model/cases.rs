@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster::domain::account::license::AccountGrant;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::{self, Format, Term};
-use quartermaster::domain::name::Map;
-use quartermaster::domain::state::NEWEST_RULES;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::account::license::AccountGrant;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license;
+use quartermaster_core::domain::license::{Format, Term};
+use quartermaster_core::domain::name::Map;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{issuer, signed};
 
 use super::pair::Pair;

@@ -10,7 +10,7 @@ mod verdicts;
 mod views;
 
 use history::{ZONES, play};
-use quartermaster::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use reference::SEATS;
 use true_up::rows;
 

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster::domain::account::user::UserCommand;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::event::Event;
-use quartermaster::domain::license::License;
-use quartermaster::domain::name::Set;
-use quartermaster::domain::pool::{CreatePool, Members, Quota};
-use quartermaster::domain::record::Outcome;
-use quartermaster::domain::seat::event::SeatEvent;
-use quartermaster::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster::domain::state::NEWEST_RULES;
-use quartermaster::domain::time::Moment;
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::demand::Past;
 use quartermaster_core::projection::expiry::Coverage;
 use quartermaster_core::projection::statement::Period;

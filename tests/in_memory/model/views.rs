@@ -4,10 +4,10 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method};
-use quartermaster::api::request::{Head, Raw};
-use quartermaster::api::response::Content;
-use quartermaster::domain::name::hex;
-use quartermaster::http::{ServerState, limits, metrics_endpoint};
+use quartermaster_api::request::{Head, Raw};
+use quartermaster_api::response::Content;
+use quartermaster_core::domain::name::hex;
+use quartermaster_server::http::{ServerState, limits, metrics_endpoint};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

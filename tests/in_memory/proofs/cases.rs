@@ -1,13 +1,13 @@
 //! Specific licenses grant exactly what was signed.
 
 use quartermaster::client::Expected;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::record::Outcome;
-use quartermaster::domain::refusal::Refusal;
-use quartermaster::domain::seat::SeatCommand;
-use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
-use quartermaster::duration::millis;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_testkit::require;
+use quartermaster_types::duration::millis;
 use serde_json::{Value, json};
 
 use super::customer::{Customer, DAY, HOUR, MINUTE, NEW, OLD, OLD_RELEASES, live, saved, time};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster::client::{Expected, Verified};
-use quartermaster::domain::command::Command;
-use quartermaster::domain::license::LicenseId;
-use quartermaster::domain::seat::SeatCommand;
-use quartermaster::domain::state::RULES_8;
-use quartermaster::duration::millis;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::LicenseId;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::state::RULES_8;
+use quartermaster_types::duration::millis;
 use serde_json::json;
 
 use super::customer::{Customer, DAY, HOUR, MINUTE, NEW, OLD, OLD_RELEASES, live, saved, time};

@@ -7,7 +7,7 @@ mod verifiers;
 
 use std::collections::BTreeSet;
 
-use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_testkit::require;
 use verifiers::Verifiers;
 

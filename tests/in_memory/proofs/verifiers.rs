@@ -5,8 +5,8 @@ use std::process::Stdio;
 
 use quartermaster::client::types::Timestamp;
 use quartermaster::client::{Expected, Program, ProofError, Verified};
-use quartermaster::duration::millis;
 use quartermaster_testkit::{Command, Process, client_library};
+use quartermaster_types::duration::millis;
 use serde_json::{Value, json};
 
 const ISSUER: &str = "examples/example-issuer.pem.pub";

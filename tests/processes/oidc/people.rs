@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use quartermaster::api::request::split_query;
-use quartermaster::domain::name::sha256;
+use quartermaster_api::request::split_query;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_testkit::{Response, assert_contains, exchange};
 use serde_json::{Value, json};
 

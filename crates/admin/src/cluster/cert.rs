@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::setup::{IssuedHosts, NodeRef, api_host, certify, is_authority_of};
+use quartermaster_system::identity::{ClusterCa, NodeIdentity};
 use serde_json::json;
 
 use super::hosts;
@@ -95,7 +95,7 @@ impl ServerCommand for Cert {
         let identity = certify(&authority, node, &hosts).map_err(failure)?;
         identity.write(&dir)?;
         hosts::record(&self.operator_dir, &authority, own, &hosts);
-        let expires = quartermaster_replica::identity::expires(&identity.api.certificate)?;
+        let expires = quartermaster_system::identity::expires(&identity.api.certificate)?;
         let output = json!({ "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires });
         const FIELDS: [Field; 3] =
             [("Node", "/node", Kind::Plain), ("Certificates", "/dir", Kind::Plain), ("Hosts", "/hosts", Kind::Plain)];
@@ -110,7 +110,7 @@ impl ServerCommand for Cert {
 fn hosts_in(dir: &Path, authority: &ClusterCa, node: u64) -> Option<Vec<String>> {
     let old = NodeIdentity::load(dir).ok()?;
     old.name().ok().filter(|name| name.node == node && authority.is_of(&name.cluster))?;
-    quartermaster_replica::identity::hosts(&old.api.certificate).ok()
+    quartermaster_system::identity::hosts(&old.api.certificate).ok()
 }
 
 fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failure> {

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use quartermaster_client::host_of;
 use quartermaster_client::types::Member;
-use quartermaster_replica::identity::ClusterCa;
 use quartermaster_server::setup::{IssuedHosts, NodeRef, with_loopback};
+use quartermaster_system::identity::ClusterCa;
 
 use crate::{Failure, print};
 

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quartermaster_replica::identity::ClusterCa;
+use quartermaster_replica::types::Member;
 use quartermaster_server::config::NodeFile;
-use quartermaster_server::node::Member;
 use quartermaster_server::setup::{EmptyDir, NewCluster, certificate_hosts, hash_password, new_authority};
+use quartermaster_system::identity::ClusterCa;
 use serde_json::json;
 
 use super::next_step::NewNode;

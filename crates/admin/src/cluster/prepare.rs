@@ -9,11 +9,11 @@ use quartermaster_client::types::Member;
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::{hex, is_name};
-use quartermaster_replica::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
     served_hosts,
 };
+use quartermaster_system::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
 use super::{hosts, ticket};
@@ -182,7 +182,7 @@ impl Prepare {
             failure.hint(format!("{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"))
         })?;
         // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
-        let site = hex(&quartermaster_replica::identity::site(authority.certificate())?);
+        let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
             authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;
         }
@@ -265,7 +265,7 @@ impl Prepare {
         let in_file = Prepared::read(&self.file(name))
             .ok()
             .filter(|old| authority.is_of(&old.ticket.cluster))
-            .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
+            .and_then(|old| quartermaster_system::identity::hosts(&old.ticket.identity.api.certificate).ok());
         let in_use = id.and_then(|id| served.get(&id).cloned());
         let mut earlier = [recorded, in_file.unwrap_or_default(), in_use.unwrap_or_default()].concat();
         if earlier.is_empty() {

@@ -4,14 +4,15 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quartermaster_api::backup::{StartError, load_survivor, write_first_command};
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::identity::ClusterCa;
+use quartermaster_replica::StartError;
+use quartermaster_replica::offline::{load_survivor, write_first_command};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::is_authority_of;
+use quartermaster_system::identity::ClusterCa;
 use serde_json::json;
 use tokio::runtime::Handle;
 
@@ -82,7 +83,7 @@ impl ServerCommand for Rescue {
         let others = survivor.members.into_iter().filter(|(id, member)| {
             *id != file.node && !self.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string())
         });
-        node::recall_addresses(&self.data_dir);
+        quartermaster_replica::recall_addresses(&self.data_dir);
         if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
             let (name, peer) = (&alive.name, &alive.peer);
             return Err(Failure::refused(format!("node {name} is still responding at {peer}")).hint(format!(

@@ -4,9 +4,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quartermaster_replica::identity::{AdminReset, ClusterCa, NodeIdentity, Secret};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::setup::{check_admin, hash_password, is_authority_of};
+use quartermaster_system::identity::{AdminReset, ClusterCa, NodeIdentity, Secret};
 use serde_json::json;
 
 use crate::exit::failure;

@@ -4,16 +4,19 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use clap::Args;
-use quartermaster_api::backup::{Contents, StartError, make_log, write_first_command};
+use quartermaster_api::backup::Contents;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
-use quartermaster_replica::identity::ClusterCa;
+use quartermaster_replica::StartError;
+use quartermaster_replica::offline::{make_log, write_first_command};
+use quartermaster_replica::types::Member;
 use quartermaster_server::config::NodeFile;
-use quartermaster_server::node::{self, Member};
+use quartermaster_server::node;
 use quartermaster_server::setup::{
     EmptyDir, IssuedHosts, NodeRef, certificate_hosts, certify, check_name, check_peer, with_loopback, write_node,
 };
+use quartermaster_system::identity::ClusterCa;
 use quartermaster_system::room::Keep;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use quartermaster_client::{Client, types};
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_replica::identity::{ClusterCa, Ticket};
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::{
     EmptyDir, Grant, NodeRef, api_host, check_name, check_peer, with_loopback, write_joined,
 };
+use quartermaster_system::identity::{ClusterCa, Ticket};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -19,8 +19,7 @@ use super::hosts;
 use super::next_step::NewNode;
 use crate::exit::failure;
 use crate::print::{self, Field, Kind};
-use crate::warnings;
-use crate::{Context, Failure, ServerCommand, new_credential};
+use crate::{Context, Failure, ServerCommand, new_credential, warnings};
 
 const TICKET_EXAMPLES: &str = "\
 Examples:
@@ -107,7 +106,7 @@ impl ServerCommand for Join {
         api_host(&self.api).map_err(failure)?;
         let ticket = Ticket::read(&self.ticket)?;
         // The ticket must survive a power failure, because an interrupted join needs it again.
-        quartermaster_replica::durable::sync_foreign(&self.ticket);
+        quartermaster_system::durable::sync_foreign(&self.ticket);
         let dir = EmptyDir::create(&self.data_dir).map_err(failure)?;
         let address = NodeAddress {
             name: self.node_name.as_str().into(),

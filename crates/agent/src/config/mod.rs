@@ -16,8 +16,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quartermaster_types::LogFormat;
-use quartermaster_types::text;
+use quartermaster_types::{LogFormat, text};
 use serde::Deserialize;
 
 use crate::config::counter::{CounterConfig, CounterSettings};

@@ -50,9 +50,8 @@ fn to_text(path: PathBuf) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::AgentSettings;
-
     use super::*;
+    use crate::config::AgentSettings;
 
     #[test]
     fn a_relative_watch_starts_at_the_configuration_file() {

@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use quartermaster_core::domain::source_verdict::MAX_VERDICT_ITEMS;
+use quartermaster_core::domain::source::verdict::MAX_VERDICT_ITEMS;
 use quartermaster_types::api::{
     Date, SourceKind, SourceLicense, SourceProblem, SourceReading, SourceReport, SourceState,
 };

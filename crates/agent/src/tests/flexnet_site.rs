@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
+use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, Survey};
 use quartermaster_core::domain::source::{Reading, SourceCommand};
-use quartermaster_core::domain::source_survey::{Holder, Holders, Holding, Survey};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::{DAY_MS, START, World, system};
 use quartermaster_types::api;

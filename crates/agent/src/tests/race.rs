@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 
-use crate::config::WatchFormat;
-use crate::config::{Existing, WatchSettings};
+use crate::config::{Existing, WatchFormat, WatchSettings};
 use crate::tests::fixture::{Fixture, bytes, text};
 
 const LOG: &str = "app.log";

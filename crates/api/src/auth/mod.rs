@@ -19,15 +19,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
-use quartermaster_core::domain::account;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential, NO_PASSWORD, Right, TokenKind, User, UserCommand};
 use quartermaster_core::domain::account::{derived, right, seat_token};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::job;
-use quartermaster_core::domain::name::{Name, Set, SlaveId, is_name, sha256};
-use quartermaster_core::domain::origin::client_address;
+use quartermaster_core::domain::engine::origin::client_address;
+use quartermaster_core::domain::name::{Name, Set, SlaveId, is_name};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::{account, job};
 use quartermaster_replica::{Replica, Unavailable};
 use quartermaster_types::text::escape_controls;
 use tokio::time::Instant;
@@ -272,7 +272,7 @@ impl Access {
         account: Option<&User>,
         origin: &Origin<'_>,
     ) -> Result<bool, AuthError> {
-        if password.len() > password::MAX_PASSWORD_BYTES {
+        if password.len() > quartermaster_presentation::credentials::MAX_PASSWORD_BYTES {
             return Ok(false);
         }
         let hash =

@@ -4,12 +4,11 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _, phc::PasswordHash};
+use argon2::password_hash::phc::PasswordHash;
+use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
-pub use quartermaster_common::credentials::{
-    DISCARDED, InvalidLength, MAX_PASSWORD_BYTES, MIN_PASSWORD_BYTES, check_password as check,
-};
 use quartermaster_core::domain::name::Name;
+use quartermaster_presentation::credentials::{InvalidLength, check_password as check};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

@@ -3,8 +3,8 @@
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-pub use quartermaster_common::credentials::TOKEN_PREFIX as PREFIX;
-use quartermaster_core::domain::name::{Hash, sha256};
+use quartermaster_core::codec::sha256::{Hash, sha256};
+use quartermaster_presentation::credentials::TOKEN_PREFIX as PREFIX;
 use quartermaster_replica::Unavailable;
 
 /// The length of a token's random part in base64.

@@ -14,10 +14,9 @@ mod write;
 
 use std::io;
 
-use quartermaster_core::domain::name::{Hash, hex};
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
-pub use quartermaster_replica::StartError;
-pub use quartermaster_replica::offline::{Survivor, load_survivor, make_log, write_first_command};
 pub use read::{BackupError, Contents, check, head, unpack};
 use serde::{Deserialize, Serialize};
 use tar::{EntryType, Header};
@@ -92,7 +91,7 @@ impl Head {
             seq: 0,
             digest: String::new(),
             time: state.now.to_string(),
-            made: u64::try_from(quartermaster_replica::identity::wall_clock().timestamp()).unwrap_or_default(),
+            made: u64::try_from(quartermaster_system::identity::wall_clock().timestamp()).unwrap_or_default(),
             bytes: 0,
             counts: Counts::of(state),
         }

@@ -11,8 +11,8 @@ use quartermaster_core::codec::archive::Reader;
 use quartermaster_core::codec::sha256::{Hash, Hashing, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
-use quartermaster_replica::identity::{PeerName, check_dates, verify_by_node, verify_signature};
 use quartermaster_replica::offline;
+use quartermaster_system::identity::{PeerName, check_dates, verify_by_node, verify_signature};
 use serde::de::DeserializeOwned;
 
 use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, VERSION, header, pretty};

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Read as _;
 use std::path::Path;
 
-use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Signer};
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, Signer};
 
 use super::*;
 

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::archive::{END, padding};
 use quartermaster_core::codec::sha256::Hashing;
-use quartermaster_replica::identity::Signer;
+use quartermaster_system::identity::Signer;
 
 use super::{FILES, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
 

@@ -8,8 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::fleet::Fleet;
 use crate::bench::{self, Outcome, Plan, Work};
-use crate::warnings;
-use crate::{Context, Failure};
+use crate::{Context, Failure, warnings};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -1,6 +1,8 @@
 //! `cluster`: creates a cluster, shows its state and changes its members.
 
+pub(super) mod health;
 mod rollout;
+pub(super) mod settings;
 pub(super) mod time;
 pub(super) mod upgrade;
 
@@ -10,10 +12,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_client::types::{Cluster, MemberAddresses, MemberRole, NewLeader};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_common::address::{API_HINT, api_host, check_peer};
-use quartermaster_common::fields::pointer;
-use quartermaster_common::health;
 use quartermaster_core::domain::name::hex;
+use quartermaster_presentation::address::{API_HINT, api_host, check_peer};
+use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::health::{furthest, problems};
 use quartermaster_system::identity;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -211,7 +213,7 @@ async fn show(context: &Context) -> Result<(), Failure> {
             format!("{}\n{}", print::lines(&cluster.json, &HEAD), print::table(members, &MEMBERS))
         }
     })?;
-    match health::problems(&cluster, |time| time.to_string()).first() {
+    match problems(&cluster, |time| time.to_string()).first() {
         None => Ok(()),
         Some(problem) => Err(Failure::unhealthy(problem.clone())),
     }
@@ -260,5 +262,5 @@ async fn is_learner(client: &Client, node: u64) -> bool {
 async fn lag(client: &Client, node: u64) -> Option<u64> {
     let cluster = status::cluster(client).await.ok()?;
     let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
-    Some(health::furthest(&cluster) - own.unwrap_or(0))
+    Some(furthest(&cluster) - own.unwrap_or(0))
 }

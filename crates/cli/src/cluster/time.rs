@@ -3,8 +3,8 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Cluster, Member};
-use quartermaster_common::fields::pointer;
-use quartermaster_common::health::{from_clocks, time_problem, to_cluster_time};
+use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::health::{from_clocks, time_problem, to_cluster_time};
 use serde_json::{Value, json};
 
 use crate::print::{self, Field, Kind};

@@ -4,8 +4,8 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::Cluster;
-use quartermaster_common::fields::pointer;
-use quartermaster_common::health::next_upgrade_step;
+use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::health::next_upgrade_step;
 use serde_json::json;
 
 use crate::print::{self, Field, Kind};

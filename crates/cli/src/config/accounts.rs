@@ -16,7 +16,7 @@ use super::order::{AccountStep, Effect, names, rights};
 use super::plan::{Goal, refused};
 use super::step::{Action, Kind, Step};
 use super::values::Names;
-use crate::role::right;
+use crate::account::role::right;
 
 /// The passwords of the users to create.
 pub(super) type Passwords = BTreeMap<String, Secret>;

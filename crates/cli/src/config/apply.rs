@@ -81,7 +81,7 @@ impl Apply {
         self.check_prune(&wanted)?;
         let client = context.client.connect()?;
         warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
-        crate::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
+        crate::account::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
         let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
             NoPlan::File(fault) => located(fault).hint("nothing was changed"),
             NoPlan::Cluster(failure) => failure,

@@ -241,7 +241,7 @@ fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
 
 /// Returns a seat type with the default rules.
 pub(super) fn new_seat_type() -> SeatType {
-    seat_type(quartermaster_common::convert::seat_rules(&SeatRules::default()))
+    seat_type(quartermaster_presentation::convert::seat_rules(&SeatRules::default()))
 }
 
 fn seat_type(rules: types::SeatRules) -> SeatType {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quartermaster_client::Request;
-use quartermaster_common::credentials;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, Term};
@@ -13,6 +12,7 @@ use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
+use quartermaster_presentation::credentials;
 
 use super::accounts::Passwords;
 use super::current::Current;
@@ -20,7 +20,8 @@ use super::file::{Config, Fault, Key, all, fault, get};
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::labels::Slaves;
-use crate::{files, key, print, prompt};
+use crate::license::key;
+use crate::{files, print, prompt};
 
 /// A license in the file that is not installed yet.
 pub(super) struct NewLicense {

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use quartermaster_client::Request;
 use quartermaster_client::types::{GroupLink, GroupLinks, TrustRule, TrustRules};
-use quartermaster_common::convert::{group_link, trust_rule};
 use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, OidcEvent};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_presentation::convert::{group_link, trust_rule};
 
 use super::current::Current;
 use super::file::{Config, Fault, User, UserGroup, all, fault, get};
@@ -82,7 +82,7 @@ pub(super) fn add_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<
         if !intended.is_subset(after) {
             return Err(fault(&["users", name, "intended_trust"], "each of these rules must also be listed in trust"));
         }
-        crate::oidc::warn_if_broad(
+        crate::account::oidc::warn_if_broad(
             user.trust.iter().flatten(),
             &Vec::from_iter(intended.clone()),
             "also list it in intended_trust",

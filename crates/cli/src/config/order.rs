@@ -5,17 +5,17 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_common::refusal_messages;
 use quartermaster_core::domain::account::right::{has_right, rights_of};
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, User, UserCommand};
 use quartermaster_core::domain::command::{Command, Intent, IntentId};
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::{decide, evolve};
+use quartermaster_presentation::refusal_messages;
 
 use super::current::Current;
 use super::file::all;

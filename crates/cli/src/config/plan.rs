@@ -1,8 +1,8 @@
 //! Computes the steps from the cluster's current configuration to the one in the file. The steps depend only on those
 //! two inputs, so if a run stops at any step, the next plan finishes the work.
 
-use quartermaster_common::refusal_messages;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_presentation::refusal_messages;
 
 use super::accounts::{self, Passwords};
 use super::current::Current;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
 use quartermaster_client::types::{self, NewChoice, SettingsChanges};
-use quartermaster_common::convert::domain_changes;
-use quartermaster_common::settings::{SETTINGS, Setting};
 use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
 use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::State;
+use quartermaster_presentation::convert::domain_changes;
+use quartermaster_presentation::settings::{SETTINGS, Setting};
 use quartermaster_system::zone::is_zone;
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
@@ -18,7 +18,7 @@ use super::current::Current;
 use super::file::{Fault, fault};
 use super::plan::refused;
 use super::step::{Kind, Step};
-use crate::settings::{choice, parse_value, to_changes};
+use crate::cluster::settings::{choice, parse_value, to_changes};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Settings {

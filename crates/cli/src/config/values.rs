@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_types::duration;
-use quartermaster_types::quantity;
+use quartermaster_types::{duration, quantity};
 use serde::{Deserialize, Serialize};
 use toml::Value;
 

@@ -24,8 +24,9 @@ use quartermaster_types::quantity::{self, counted, exact};
 use serde_json::{Map, Value, json};
 
 use super::{install_request, shrinking};
+use crate::license::key;
 use crate::print::{self, Field, Kind, plain};
-use crate::{Context, Exit, Failure, Response, blocking, files, key, now, warnings};
+use crate::{Context, Exit, Failure, Response, blocking, files, now, warnings};
 
 /// The owner of every license that this command issues. Licenses with another owner are never replaced.
 const OWNER: &str = "self-issued";

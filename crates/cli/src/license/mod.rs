@@ -1,15 +1,22 @@
 //! `license`: signs and inspects licenses offline, and manages a cluster's installed licenses.
 
+pub(super) mod group;
+pub(super) mod help;
 mod issue;
+pub(super) mod key;
+pub(super) mod message;
+pub(super) mod mix;
 mod shrinking;
+pub(super) mod stack;
+pub(super) mod summary;
+pub(super) mod vendor;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
+use help::{EXAMPLES, SIGN_EXAMPLES};
 use quartermaster_client::{Client, Request, types};
-use quartermaster_common::convert::term;
-use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::{Map, hex};
@@ -18,13 +25,14 @@ use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
 use quartermaster_core::signing::vendor::VendorLicense;
 use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
+use quartermaster_presentation::convert::term;
+use quartermaster_presentation::fields::pointer;
 use serde_json::{Value, json};
+use summary::{say_other_terms, summary, table};
 
-use super::license_help::{EXAMPLES, SIGN_EXAMPLES};
-use super::license_summary::{say_other_terms, summary, table};
+use super::dry_run::replay::Replay;
 use super::print::{self, Field, Kind};
-use super::replay::Replay;
-use super::{Context, Exit, Failure, Response, files, key, labels, license_mix, license_vendor, now};
+use super::{Context, Exit, Failure, Response, files, labels, now};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -177,7 +185,7 @@ impl LicenseCommand {
             LicenseCommand::Sign { format, key, claims, out } => {
                 let key = SigningKey::from_pem(&files::read_text(&key, MAX_KEY_BYTES)?)?;
                 let claims = files::read_text(&claims, MAX_DOCUMENT_BYTES)?;
-                let claims = license_vendor::claims(&claims, format)?;
+                let claims = vendor::claims(&claims, format)?;
                 let document = signing::sign(format, &key, claims, now())?;
                 match out {
                     Some(path) => files::write(&path, document.as_bytes()),
@@ -287,7 +295,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let keys = key_files.iter().map(|path| key::read_public(path, None)).collect::<Result<Vec<_>, Failure>>()?;
     let keys: Map<_, _> = keys.into_iter().map(|key| (key.id.clone(), key)).collect();
     let verdict = match (signing::inspect(&text, &keys), VendorLicense::recognize(&text)) {
-        (Err(_), Some(license)) => return license_vendor::inspect(context, &file.display().to_string(), &license),
+        (Err(_), Some(license)) => return vendor::inspect(context, &file.display().to_string(), &license),
         (Ok(verdict), Some(license)) if !verdict.is_valid() => {
             let note = signing::LicenseError::Vendor(license.format);
             print::say(&format!("unverified: {note}\n  hint: {}", note.hint()));
@@ -415,7 +423,7 @@ async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) ->
         // The licenses are already installed, so do not fail if this user may not list the others.
         let mut installed = client.licenses().await.unwrap_or_default();
         installed.retain(|license| !replaced.contains(&license.id));
-        let warnings: BTreeSet<String> = added.iter().flat_map(|new| license_mix::warnings(new, &installed)).collect();
+        let warnings: BTreeSet<String> = added.iter().flat_map(|new| mix::warnings(new, &installed)).collect();
         warnings.iter().for_each(|warning| print::say(warning));
     }
     let several = failed.len() > 1;

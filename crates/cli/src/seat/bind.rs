@@ -3,8 +3,8 @@
 use clap::Args;
 use quartermaster_client::types::{Holding, NewSeatBinding, Page, Source, SourceHolder};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_common::fields::pointer;
 use quartermaster_core::domain::seat::binding::UNIT;
+use quartermaster_presentation::fields::pointer;
 use quartermaster_types::quantity;
 use serde_json::Value;
 

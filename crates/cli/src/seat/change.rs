@@ -11,8 +11,7 @@ use quartermaster_types::quantity;
 
 use super::bind;
 use crate::list::{Names, all, names};
-use crate::warnings;
-use crate::{Context, Failure};
+use crate::{Context, Failure, warnings};
 
 #[derive(Debug, Args)]
 pub(crate) struct Rules {

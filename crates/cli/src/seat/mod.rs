@@ -14,14 +14,14 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
-use quartermaster_common::fields::pointer;
+use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration::millis;
 use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, print};
-use crate::period::PeriodOptions;
+use crate::accounting::period::PeriodOptions;
 use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\

@@ -7,9 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use quartermaster_client::types::{BorrowAnswer, BorrowProof};
 use quartermaster_client::{self, Expected, Program};
-use quartermaster_common::borrow_proof::{Borrowed, FORMAT};
-use quartermaster_common::fields::{name, pointer};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT};
+use quartermaster_presentation::fields::{name, pointer};
 use quartermaster_system::identity;
 use serde_json::{Value, json};
 

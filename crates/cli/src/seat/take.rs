@@ -11,8 +11,7 @@ use serde_json::json;
 use super::SESSION;
 use super::signals::{Signals, TERMINATING, die_of};
 use crate::new_credential::check_writable;
-use crate::warnings;
-use crate::{Context, Failure, files, print};
+use crate::{Context, Failure, files, print, warnings};
 
 /// The options that `seat take` and `seat run` share.
 #[derive(Debug, Args)]

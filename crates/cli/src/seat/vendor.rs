@@ -8,8 +8,9 @@ use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_types::duration::millis;
 use serde_json::json;
 
+use crate::license::key;
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, key};
+use crate::{Context, Failure};
 
 /// The values that a vendor would otherwise compile into the program.
 #[derive(Debug, Args)]

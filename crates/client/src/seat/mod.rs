@@ -6,11 +6,11 @@ mod lease;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use lease::Lease;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::{Client, ClientError, Program, ProofError, Verified, types};
-use lease::Lease;
 
 /// The progress message of a client that has to join the queue again.
 pub const PLACE_EXPIRED: &str = "warning: the place in the queue has expired; joining the queue again";

@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use hyper::StatusCode;
-use quartermaster_api::api::response::Response;
-use quartermaster_core::domain::name::{hex, sha256};
+use quartermaster_api::response::Response;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::name::hex;
 
 use super::api::{Problem, Result};
 

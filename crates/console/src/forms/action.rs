@@ -1,11 +1,12 @@
 //! Console actions. An action is a form that results in one API request.
 
 use hyper::Method;
-use quartermaster_api::api::Needs;
-use quartermaster_api::api::native::routes::ROUTES;
-use quartermaster_api::api::router::Route;
+use quartermaster_api::Needs;
+use quartermaster_api::native::routes::ROUTES;
+use quartermaster_api::router::Route;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::{hex, sha256};
+use quartermaster_core::domain::name::hex;
 use serde_json::{Map, Value};
 
 use super::Values;

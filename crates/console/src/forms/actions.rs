@@ -1,7 +1,8 @@
 //! The table of all console actions, grouped by screen.
 
-use quartermaster_api::fields::name;
-use quartermaster_api::settings::{self, Unit};
+use quartermaster_presentation::fields::name;
+use quartermaster_presentation::settings;
+use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
 use super::action::{Action, Confirm, Then, action};

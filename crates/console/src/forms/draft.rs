@@ -1,11 +1,11 @@
 //! A form with its current input: validation, submission and rendering.
 
 use hyper::{Method, StatusCode};
-use quartermaster_api::api::error::ApiError;
-use quartermaster_api::api::login::check_password;
-use quartermaster_api::api::response::Response;
 use quartermaster_api::auth::AuthError;
 use quartermaster_api::auth::password::ONE_TIME;
+use quartermaster_api::error::ApiError;
+use quartermaster_api::login::check_password;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};

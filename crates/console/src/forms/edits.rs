@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use quartermaster_types::api::{JournalPage, JournalRecord};
 
-use super::Values;
 use super::field::{Field, Kind};
-use super::slaves;
+use super::{Values, slaves};
 use crate::url::Url;
 use crate::view::{Cell, Table, grouped};
 use crate::visit::Visit;

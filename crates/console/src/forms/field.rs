@@ -1,7 +1,7 @@
 //! Form fields, which convert between the API's JSON and editable text.
 
-use quartermaster_api::api::truncate;
 use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_types::api::{KnownRight, Page, Pool, Role, Stack};
 use quartermaster_types::duration::{self, millis};
 use quartermaster_types::quantity;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_api::api::truncate;
+use quartermaster_presentation::refusal_messages::truncate;
 use serde_json::{Value, json};
 
 use crate::api::plain;

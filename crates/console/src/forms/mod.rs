@@ -17,8 +17,8 @@ pub(super) use actions::{SEAT_RULES, SETTINGS};
 use draft::{Draft, ETAG, KEY, REASON};
 pub(super) use field::pool_control;
 use field::{Kind, is_private_key};
-use quartermaster_api::api::request::Head;
-use quartermaster_api::api::response::Response;
+use quartermaster_api::request::Head;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
 pub(super) use values::Values;
 

@@ -1,8 +1,8 @@
 //! Previews an action with the API's dry run and a replay of recent days.
 
-use quartermaster_api::api::response::Response;
-use quartermaster_api::fields::name;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_presentation::fields::name;
 use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay, User, UserGroup};
 use serde_json::Value;
 

@@ -2,8 +2,8 @@
 
 use chrono::Datelike as _;
 use hyper::StatusCode;
-use quartermaster_api::fields::name;
 use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_presentation::fields::name;
 use quartermaster_types::api::{Cluster, Page, Pool, Seat, SeatType, Settings, Token};
 use quartermaster_types::quantity;
 use serde_json::{Value, json};

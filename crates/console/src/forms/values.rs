@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use futures_util::stream;
 use hyper::header::CONTENT_TYPE;
-use quartermaster_api::api::request::{Request, split_query};
+use quartermaster_api::request::{Request, split_query};
 use quartermaster_types::text;
 
 use crate::api::{Problem, Result};

@@ -1,6 +1,6 @@
 //! The Cluster screen: whether the cluster accepts writes, the state of each node, and how to recover from failures.
 
-use quartermaster_api::health;
+use quartermaster_presentation::health;
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};
 use quartermaster_types::duration;
 

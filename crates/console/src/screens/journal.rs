@@ -1,11 +1,10 @@
 //! The Journal screen and the page of a single record, with its explanation.
 
-use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
 
-use crate::api::Problem;
-use crate::api::{Result, plain};
+use crate::api::{Problem, Result, plain};
 use crate::list::{Filter, List, ROWS};
 use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, sentence, words};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_api::fields::{name, names};
 use quartermaster_core::projection::messages::Category;
+use quartermaster_presentation::fields::{name, names};
 use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};
 use quartermaster_types::quantity;
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! The parts that the Statement and Renewals screens share: the choice of a period, and the notes on its coverage.
 
-use quartermaster_api::api::response::Response;
+use quartermaster_api::response::Response;
 use quartermaster_types::api::{Date, PeriodCoverage};
 
 use super::period;

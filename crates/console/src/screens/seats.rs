@@ -1,14 +1,12 @@
 //! The Seats screen and the page of a seat type: holders, queue, history and limits.
 
-use quartermaster_api::fields::name;
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_presentation::fields::name;
 use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, SeatDay, SeatState, SeatType};
 use quartermaster_types::duration;
 use serde_json::json;
 
-use super::features;
-use super::period;
-use super::{journal, usage};
+use super::{features, journal, period, usage};
 use crate::api::Result;
 use crate::forms::SEAT_RULES;
 use crate::list::{Filter, List, SEARCH};

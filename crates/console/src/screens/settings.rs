@@ -1,6 +1,6 @@
 //! The Settings screen, which shows the cluster-wide settings.
 
-use quartermaster_api::api::native::default_settings;
+use quartermaster_api::native::default_settings;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_types::api::Settings;
 use serde_json::{Value, json};

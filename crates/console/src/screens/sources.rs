@@ -7,8 +7,7 @@ use quartermaster_types::api::{
     amount_text, limit_text,
 };
 
-use super::features;
-use super::period;
+use super::{features, period};
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use quartermaster_api::health;
+use quartermaster_presentation::health;
 use quartermaster_types::api::{
     self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };

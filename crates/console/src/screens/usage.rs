@@ -9,8 +9,7 @@ use quartermaster_types::api::{
     Date, DayState, PeriodPreset, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow,
 };
 
-use super::period;
-use super::{pools, totals};
+use super::{period, pools, totals};
 use crate::api::{Problem, Result};
 use crate::forms;
 use crate::url::Url;

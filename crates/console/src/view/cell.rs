@@ -1,10 +1,9 @@
 //! Cells, each of which displays one value: text, a number, a state, a meter or buttons.
 
 use askama::Template;
-use quartermaster_api::fields::name;
+use quartermaster_presentation::fields::name;
 use quartermaster_types::api::Timestamp;
-use quartermaster_types::duration;
-use quartermaster_types::quantity;
+use quartermaster_types::{duration, quantity};
 use serde_json::Value;
 
 use super::Clock;

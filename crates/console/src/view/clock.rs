@@ -2,7 +2,7 @@
 
 use chrono::Days;
 use quartermaster_core::domain::time::{Calendar, Moment};
-use quartermaster_replica::Zone;
+use quartermaster_system::zone::Zone;
 use quartermaster_types::api::{Date, Timestamp};
 use quartermaster_types::duration;
 

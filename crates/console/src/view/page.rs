@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use hyper::StatusCode;
-use quartermaster_api::api::response::Response;
+use quartermaster_api::response::Response;
 
 use super::cell::readable;
 use super::glossary::Term;

@@ -18,12 +18,13 @@ use super::gate::GateEvent;
 use super::job::JobEvent;
 use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
-use super::name::{Hash, Map, Name, Set, SlaveId};
+use super::name::{Map, Name, Set, SlaveId};
 use super::pool::{Members, PoolUid, Quota};
 use super::seat::event::SeatEvent;
 use super::slave::{Level, Range, ReportStatus, Rows};
 use super::source::SourceEvent;
 use super::time::{Calendar, Day, Moment, WrongDays};
+use crate::codec::sha256::Hash;
 
 /// A change to the state. New variants go at the end, and each needs golden bytes in `tests/golden`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

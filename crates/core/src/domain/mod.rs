@@ -11,42 +11,31 @@
 
 pub mod account;
 pub mod accounting;
-pub mod checkpoint;
 pub mod cluster;
 pub mod command;
-mod command_kind;
-pub mod deadline;
-pub mod deduplication;
+pub mod engine;
 pub mod event;
 pub mod fair_use;
 pub mod gate;
 pub mod job;
-pub mod ledger;
 pub mod license;
 pub mod name;
-pub mod origin;
 pub mod pool;
-pub mod pool_owner;
-pub mod proposal;
-pub mod record;
 pub mod refusal;
-pub mod replies;
 pub mod rules;
 pub mod seat;
 pub mod slave;
 pub mod source;
-pub mod source_amendment;
-pub mod source_survey;
-pub mod source_verdict;
 pub mod state;
+pub mod stored;
 pub mod time;
 pub mod usage;
 pub mod version;
 
 use cluster::node::{NodeCommand, TicketCommand};
 use command::{Command, CommandKind, Intent};
+use engine::record::Decided;
 use event::Event;
-use record::Decided;
 use refusal::Refusal;
 use state::State;
 use time::Stamp;
@@ -56,7 +45,7 @@ use time::Stamp;
 /// into account even before they are recorded.
 #[must_use]
 pub fn pass_time(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
-    deadline::next(state, stamp, budget)
+    engine::deadline::next(state, stamp, budget)
 }
 
 /// Decides which events follow from an intent, without changing the state. The caller has checked the actor's rights.
@@ -88,10 +77,10 @@ fn decide_command<'a>(
         Command::CreatePool(create) => pool::create(state, create),
         Command::EditPool(edit) => pool::edit(state, edit),
         Command::CreateOwnedPool { create, owner } => {
-            pool_owner::assign(state, actor, pool::create(state, create)?, &create.pool, Some(owner))
+            pool::owner::assign(state, actor, pool::create(state, create)?, &create.pool, Some(owner))
         }
         Command::EditOwnedPool { edit, owner } => {
-            pool_owner::assign(state, actor, pool::edit(state, edit)?, &edit.pool, owner.as_ref())
+            pool::owner::assign(state, actor, pool::edit(state, edit)?, &edit.pool, owner.as_ref())
         }
         Command::DeletePool { pool } => pool::delete(state, pool),
         Command::MoveSlaves(request) => pool::move_slaves(state, request),
@@ -148,7 +137,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::PoolEdited { name, quota, members, description } => {
             pool::edited(state, name, *quota, members, description)
         }
-        Event::PoolOwnerSet { pool, owner } => pool_owner::assigned(state, pool, owner.as_ref()),
+        Event::PoolOwnerSet { pool, owner } => pool::owner::assigned(state, pool, owner.as_ref()),
         Event::PoolDeleted { name } => pool::deleted(state, name),
         Event::ReportCounted(report) => usage::apply::apply_reports(state, &[report.into()]),
         Event::GapClosed { slave, epoch, range } => usage::apply::gap_closed(state, slave, epoch, *range),

@@ -5,9 +5,6 @@
 
 use super::refusal::Refusal;
 use super::rules::Rules;
-pub use crate::codec::blake3::blake3;
-pub use crate::codec::intern::text_hash;
-pub use crate::codec::sha256::{Hash, sha256};
 
 /// An ordered, persistent map: cloning is O(1), iteration order is the same on every node.
 pub type Map<K, V> = imbl::OrdMap<K, V>;

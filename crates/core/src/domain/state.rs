@@ -11,13 +11,13 @@ use super::cluster::node::Nodes;
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
 use super::cluster::settings::Settings;
+use super::engine::replies::Replies;
 use super::fair_use::FairUse;
 use super::gate::Gates;
 use super::job::state::Jobs;
 use super::license::state::Licensing;
-use super::name::{Hash, Map, Name};
+use super::name::{Map, Name};
 use super::pool::Pools;
-use super::replies::Replies;
 use super::seat::state::Seats;
 use super::slave::table::Slaves;
 use super::source::Source;
@@ -25,6 +25,7 @@ use super::time::{Calendar, Moment};
 use super::usage::day::Usage;
 use super::usage::placement::Placements;
 use super::usage::report_ids::ReportIds;
+use crate::codec::sha256::Hash;
 
 /// The rules of the first release. Every cluster starts with them, and a new cluster then adopts the latest rules.
 pub const FIRST_RULES: u32 = 5;

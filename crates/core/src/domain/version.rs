@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::account::oidc::OidcCommand;
 use super::account::user::UserCommand;
 use super::command::{Command, CommandKind};
-use super::name::{Name, blake3, shortened};
+use super::name::{Name, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::seat::SeatCommand;
@@ -15,6 +15,7 @@ use super::slave::Slave;
 use super::slave::spelling::known_as;
 use super::state::State;
 use crate::codec;
+use crate::codec::blake3::blake3;
 
 /// The format number of the fields that a version hashes, and of the command inside a [`Conditional`].
 const FORMAT: u8 = 1;

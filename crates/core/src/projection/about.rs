@@ -2,11 +2,11 @@
 
 use super::slaves::label;
 use crate::domain::command::CommandKind;
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::job::JobEvent;
 use crate::domain::license::LicenseId;
 use crate::domain::name::{from_hex, hex};
-use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::state::State;
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name};
-use crate::domain::record::{Outcome, Record};
 use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::hours::{HOUR_MS, closed_day, start_of_hour};
+use crate::domain::engine::record::Record;
 use crate::domain::pool::{Pool, PoolUid};
-use crate::domain::record::Record;
 use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;

@@ -1,12 +1,12 @@
 //! Matches records against the name of an object, for searches of the journal.
 
 use crate::domain::command::CommandKind;
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::job::JobEvent;
 use crate::domain::license::LicenseId;
 use crate::domain::name::{Name, from_hex};
 use crate::domain::pool::PoolUid;
-use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;

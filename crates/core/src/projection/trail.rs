@@ -1,8 +1,8 @@
 //! Rebuilds past state from the audit records alone. These are kept forever, so this works for any day in the past.
 
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::evolve;
-use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::history;
 use crate::domain::state::State;
 

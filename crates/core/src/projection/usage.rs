@@ -8,17 +8,19 @@ use super::hours::Hours;
 use super::pool_hours::PoolHours;
 use super::pool_usage::PoolUsage;
 use super::slave_usage::SlaveDays;
+use crate::codec::dictionary::CodedText;
+use crate::codec::intern::text_hash;
 use crate::domain::accounting::MAX_DAYS;
 use crate::domain::cluster::settings::Settings;
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::{DayTotals, Event};
-use crate::domain::name::{Map, Name, text_hash};
+use crate::domain::name::{Map, Name};
 use crate::domain::pool::PoolUid;
-use crate::domain::record::{Outcome, Record};
 use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
-use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
+use crate::domain::usage::report::{CountedReport, RowRef};
 use crate::domain::usage::{self, day};
 
 /// Maximum number of names that one day keeps of one dimension; the rest is summed up as [`OTHER`]. This is also how

@@ -12,8 +12,8 @@ use super::expiry::{Coverage, Loss};
 use crate::domain::license::License;
 use crate::domain::name::Name;
 use crate::domain::seat::history::SeatDay;
+use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Source, SourceLicense};
-use crate::domain::source_survey::{Holding, holders_of};
 use crate::domain::time::Day;
 
 /// What the days of a period show.

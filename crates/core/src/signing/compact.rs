@@ -14,9 +14,10 @@ use serde_json::{Map, Value};
 use super::keys::{PublicKey, SigningKey};
 use super::unwrap::{squeezed, the_only};
 use super::{LicenseError, SignError, json as strict};
+use crate::codec::sha256::sha256;
 use crate::domain::license::LicenseId;
 use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::name::{MAX_NAME_CHARS, Name, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name};
 
 /// A parsed license key whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,9 +19,10 @@ use super::claims::{ClaimsFile, bad};
 use super::elastic_spec::{LATEST_VERSION, Spec};
 use super::keys::{KeyError, PublicKey, SigningKey, key_id};
 use super::{LicenseError, SignError, Signer, json as strict};
+use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::{Format, License};
-use crate::domain::name::{Name, hex, sha256};
+use crate::domain::name::{Name, hex};
 use crate::domain::time::Moment;
 
 /// The oldest supported version. Version 1 signs fields that licenses no longer have.

@@ -15,8 +15,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::pem;
+use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
-use crate::domain::name::{Name, hex, sha256};
+use crate::domain::name::{Name, hex};
 use crate::domain::time::Moment;
 
 /// Maximum size of a key file, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.

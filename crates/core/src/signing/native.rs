@@ -22,12 +22,13 @@ use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
 use super::keys::{PublicKey, SigningKey};
 use super::pem::{self, LINE_CHARS};
 use super::{LicenseError, SignError, json as strict, program, unwrap};
+use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::program::ProgramTerms;
 use crate::domain::license::stack::GROUPS;
 use crate::domain::license::term::IssueOrder;
 use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set};
 use crate::domain::time::{Moment, NEVER};
 
 /// The first line of every document of this format.

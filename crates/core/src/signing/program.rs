@@ -6,8 +6,9 @@ use serde_json::Value;
 use super::LicenseError;
 use super::claims::{Bound, Fields, bad};
 use super::native::rfc3339;
+use crate::codec::sha256::Hash;
 use crate::domain::license::program::{MAX_SITES, ProgramTerms};
-use crate::domain::name::{Hash, from_hex, hex};
+use crate::domain::name::{from_hex, hex};
 use crate::domain::time::NEVER;
 
 /// Maximum grace period and maximum borrow duration.

@@ -21,10 +21,11 @@ use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
 use super::keys::{PublicKey, SigningKey, key_id};
 use super::native::rfc3339;
 use super::{LicenseError, SignError, Signer, json as strict, pem, unwrap};
+use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::term::{IssueOrder, LevelLimit};
 use crate::domain::license::{Format, License, Term};
-use crate::domain::name::{Name, Set, sha256};
+use crate::domain::name::{Name, Set};
 use crate::domain::time::Moment;
 
 /// The first line of every document of this format.

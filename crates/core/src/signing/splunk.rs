@@ -28,10 +28,11 @@ use super::keys::{PublicKey, SigningKey};
 use super::native::{FEATURES, MAX_QUOTA_BYTES, MAX_VIOLATIONS, known_group, rfc3339};
 use super::unwrap::squeezed;
 use super::{LicenseError, SignError, Signer};
+use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::stack::{POOLABLE_GROUP, group_of_stack};
 use crate::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set, hex, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, hex};
 use crate::domain::time::{Moment, NEVER};
 
 /// Maximum number of nodes that a document may have: a thousand features and as many sourcetypes, and white space

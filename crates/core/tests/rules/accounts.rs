@@ -2,8 +2,8 @@
 
 use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::World;

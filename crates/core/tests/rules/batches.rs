@@ -1,7 +1,7 @@
 //! Dictionary-encoded report batches must give the same records and counts as unencoded reports.
 
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::slave::{Report, ReportStatus, Row};
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment};

@@ -1,10 +1,10 @@
 //! Golden checkpoints of a state that has every kind of data. They must stay loadable forever.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;

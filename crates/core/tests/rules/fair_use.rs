@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use quartermaster_core::codec;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::command::{Class, Command, CommandKind, IdempotencyKey};
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::ledger::Ledger;
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
 use quartermaster_core::domain::fair_use::{self, Entry, Limit, Spent};
 use quartermaster_core::domain::job::{JobCommand, Kind, NewJob};
-use quartermaster_core::domain::ledger::Ledger;
-use quartermaster_core::domain::name::{Name, Set, sha256};
-use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use quartermaster_core::codec;
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::deadline::next_deadline;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::deadline::next_deadline;
+use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
 use quartermaster_core::domain::gate::enforcement::{GateState, Recorded, state_of};
 use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange};
 use quartermaster_core::domain::gate::{Entry, GateCommand, GateEvent};
-use quartermaster_core::domain::ledger::Ledger;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::state::NEWEST_RULES;

@@ -17,29 +17,29 @@ use quartermaster_core::domain::cluster::node::{NodeAddress, Ticket};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::command::{Command, CommandKind, IdempotencyKey, Intent, IntentId};
+use quartermaster_core::domain::engine::ledger::encode_batch;
+use quartermaster_core::domain::engine::record::{Outcome, RECORD_FORMAT, Record};
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event, ReportCounted};
-use quartermaster_core::domain::ledger::encode_batch;
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name, Set, hex};
-use quartermaster_core::domain::pool::MoveSlaves;
-use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
-use quartermaster_core::domain::record::{Outcome, RECORD_FORMAT, Record};
+use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, Count, Holders};
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
-use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
+use quartermaster_core::domain::seat::{Need, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
-use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
-use quartermaster_testkit::world::{source_description, source_events, source_reading, source_verdict};
+use quartermaster_testkit::world::{
+    START, decode_batch, init, issuer, license, report, restore, source_description, source_events, source_reading,
+    source_verdict, stamp, system,
+};
 use smallvec::smallvec;
 
 use crate::event_names::{EVENTS, variant_name};

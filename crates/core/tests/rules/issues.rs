@@ -1,11 +1,11 @@
 //! Numbered issues of native licenses, and the vendor's limit on borrowing.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{License, Term};
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{RULES_6, RULES_7};

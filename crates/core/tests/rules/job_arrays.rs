@@ -1,8 +1,8 @@
 //! Long queues of one account, and changes of the licenses while its jobs wait.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::Term;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, queue};
 use quartermaster_core::domain::state::{RULES_8, RULES_9};

@@ -1,5 +1,6 @@
 //! Trust rules, group links, and signing in with an ID token.
 
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::account::oidc::sign_in::{Holder, MAX_JOB_LOGINS_PER_USER, SignIn};
 use quartermaster_core::domain::account::oidc::{
@@ -7,11 +8,11 @@ use quartermaster_core::domain::account::oidc::{
 };
 use quartermaster_core::domain::account::right::has_right;
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, Token, TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::name::{Name, Set, sha256};
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
 use quartermaster_core::domain::version::{Condition, Conditional};

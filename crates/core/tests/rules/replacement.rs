@@ -1,9 +1,9 @@
 //! Installing a license instead of others.
 
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, in_force};
-use quartermaster_core::domain::name::sha256;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{RULES_8, RULES_9};
 use quartermaster_core::domain::time::Moment;

@@ -1,13 +1,13 @@
 //! Recording backups in the log, and restoring a cluster from one.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, ChangeSchedule, MAX_BACKUP_MS};
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};

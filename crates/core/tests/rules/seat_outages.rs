@@ -1,10 +1,10 @@
 //! Leases across outages, the expiry of dead holders, and the lifetime of borrow proofs.
 
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::deadline::next_deadline;
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::deadline::next_deadline;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};

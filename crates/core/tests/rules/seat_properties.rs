@@ -5,21 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
-use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::command::{Command, CommandKind};
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::record::{Outcome, Record};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::projection;
-use quartermaster_testkit::history::run;
 use quartermaster_testkit::history::seats::history;
+use quartermaster_testkit::history::{Step, Who, run};
 use quartermaster_testkit::world::World;
 
 use crate::properties::check_history;
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_testkit::history::{Step, Who};
 
 /// The names of an event for the test that histories reach every event.
 pub(crate) fn event_names(event: &SeatEvent, kind: CommandKind) -> Vec<String> {
@@ -122,7 +120,7 @@ struct Holdings {
 /// served in order, and the journal agrees with the state.
 pub(crate) fn check(world: &World) {
     let mut holdings = Holdings::default();
-    let mut ledger = quartermaster_core::domain::ledger::Ledger::new();
+    let mut ledger = quartermaster_core::domain::engine::ledger::Ledger::new();
     for stored in &world.journal {
         let before = ledger.state.clone();
         let record = Record::decode(&stored.bytes).expect("the journal holds records");

@@ -2,8 +2,8 @@
 
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::NEWEST_RULES;

@@ -1,14 +1,14 @@
 //! Correcting cluster time after it has followed a wrong clock.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::ledger::{Ledger, encode_batch};
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::ledger::{Ledger, encode_batch};
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{License, LicenseStatus};
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;

@@ -1,15 +1,15 @@
 //! Readings of status programs, and the commands that depend on them, exist only since rules version 9.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, Count};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::{Assessment, Ending};
+use quartermaster_core::domain::source::amendment::Amendment;
+use quartermaster_core::domain::source::survey::{Holder, Holding, Survey, SurveyChanges};
 use quartermaster_core::domain::source::{SourceCommand, SourceEvent};
-use quartermaster_core::domain::source_amendment::Amendment;
-use quartermaster_core::domain::source_survey::{Holder, Holding, Survey, SurveyChanges};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{World, source_description, source_reading, system};
 

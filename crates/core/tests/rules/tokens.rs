@@ -1,14 +1,15 @@
 //! Restricted tokens, the last use of tokens, and tokens that have expired.
 
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::expired::{ExpiredTokens, MAX_EXPIRED};
 use quartermaster_core::domain::account::token_use::{MAX_USES, expiring, last_used};
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::{Set, sha256};
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
 use quartermaster_core::domain::time::Moment;

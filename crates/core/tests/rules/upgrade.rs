@@ -1,25 +1,23 @@
 //! Newer rules apply only from the record that adopts them, because until then older nodes may be members.
 
+use quartermaster_core::codec::blake3::blake3;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::account::user::UserCommand;
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::backup::{BackupCommand, ChangeSchedule};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command, Intent, IntentId};
-use quartermaster_core::domain::ledger::encode_batch;
-use quartermaster_core::domain::name::blake3;
-use quartermaster_core::domain::origin::{Details, Origin, RefusedRequest};
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::engine::ledger::encode_batch;
+use quartermaster_core::domain::engine::origin::{Details, Origin, RefusedRequest};
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
-use quartermaster_core::domain::record::{Outcome, Record};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::RULES_6;
-use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
+use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::time::Stamp;
-use quartermaster_testkit::world::restore;
-use quartermaster_testkit::world::{START, World, decode_batch, report, seats, stamp, system};
+use quartermaster_testkit::world::{START, World, decode_batch, report, restore, seats, stamp, system};
 
 use crate::golden::{backup, golden_lines};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::Unavailable;

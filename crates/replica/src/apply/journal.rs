@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf};
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::command::Class;
-use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::engine::record::Stored;
 use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

@@ -2,11 +2,12 @@
 //! database, so a starting node can do it before it opens its log.
 
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_system::space::Space;
 
 use super::drop_pause::DropPause;
 use super::room::{Now, droppable};
 use super::{kept_checkpoints, retention};
-use crate::store::{Ballast, Space, StateDb, StoreError};
+use crate::store::{Ballast, StateDb, StoreError};
 
 /// Explains why no records are dropped even though the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use quartermaster_core::domain::cluster::settings::Settings;
-use quartermaster_core::domain::record::Record;
+use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quartermaster_core::codec;
 use quartermaster_core::codec::Malformed;
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks, is_about_slaves};
 use quartermaster_core::domain::command::Intent;
-use quartermaster_core::domain::ledger::{Applied, Ledger};
-use quartermaster_core::domain::record::{Record, Stored};
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks, is_about_slaves};
+use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
+use quartermaster_core::domain::engine::record::{Record, Stored};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::usage::squash;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quartermaster_core::domain::ledger::Ledger;
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::state::State;
 
 /// Number of digests to keep. This is enough to compare with a peer that lags by a few hours.

@@ -1,10 +1,9 @@
 //! The openraft state machine: applies log entries in order, publishes the new state and wakes the waiting callers.
 
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread;
 use std::time::Instant;
+use std::{io, thread};
 
 use futures_util::{Stream, TryStreamExt};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
@@ -12,9 +11,10 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::Intent;
+use quartermaster_core::domain::engine::ledger;
+use quartermaster_core::domain::engine::ledger::Applied;
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::ledger::{self, Applied};
-use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Stamp};
 

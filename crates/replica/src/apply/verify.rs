@@ -6,9 +6,9 @@
 
 use std::path::Path;
 
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::state::Heads;
 
 use super::journal::{POSITION_KEY, Position, Unreadable, stored};

@@ -14,8 +14,9 @@ use quartermaster_core::codec;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::{self, InitCluster};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_system::durable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -27,7 +28,6 @@ use crate::log::LogStore;
 use crate::node::purge;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::{ATTEMPT_TIMEOUT, StartError};
-use crate::store::durable;
 use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
 

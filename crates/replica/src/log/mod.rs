@@ -18,12 +18,12 @@ mod sync_times;
 mod weak;
 mod writer;
 
-use std::fmt;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use openraft::OptionalSend;
 use openraft::alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf};

@@ -1,11 +1,10 @@
 //! Reads the log: new entries from the cache, older ones from the database.
 
 use std::fmt::Debug;
-use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::vec;
+use std::{io, vec};
 
 use futures_util::{Stream, stream};
 use openraft::OptionalSend;

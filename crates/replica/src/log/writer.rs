@@ -5,13 +5,12 @@
 //! oldest entries are moved to the database at long intervals and when the WAL is nearly full. The WAL releases them
 //! once the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
 
-use std::io;
-use std::mem;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+use std::{io, mem};
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::deadline::next_deadline;
+use quartermaster_core::domain::engine::deadline::next_deadline;
+use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shared::{Leadership, Raft, Shared};
@@ -18,7 +19,6 @@ use crate::ignore;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
-use quartermaster_core::domain::rules::Rules;
 
 /// Interval between status requests to each peer, and the timeout of such a request.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,13 +5,13 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::ledger::Ledger;
-use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::origin::Origin;
-use quartermaster_core::domain::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::ledger::Ledger;
+use quartermaster_core::domain::engine::origin::Origin;
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_types::api::MemberRole;

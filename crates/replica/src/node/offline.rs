@@ -6,7 +6,7 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
-use quartermaster_core::domain::ledger::open_batch;
+use quartermaster_core::domain::engine::ledger::open_batch;
 use quartermaster_core::domain::state::State;
 
 use super::shared::Dirs;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::Either;
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::origin::Origin;
-use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::engine::origin::Origin;
+use quartermaster_core::domain::engine::record::Stored;
 use quartermaster_core::domain::state::State;
 use tokio::sync::watch;
 use tokio::time::Instant;

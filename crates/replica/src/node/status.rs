@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_dns::{Failures, first_success, host_name, resolver};
+use quartermaster_system::identity::PeerName;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -14,7 +15,6 @@ use tokio_rustls::TlsConnector;
 use super::client::{Local, Security};
 use super::framing::{Bytecount, Channel, Link, LinkError};
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, Welcome};
-use crate::identity::PeerName;
 
 /// Timeout for opening a connection to one address, including the greeting.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,7 +7,7 @@ use std::fmt;
 use bytes::Bytes;
 use openraft::alias;
 use openraft::errors::RPCError;
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use quartermaster_system::identity::{PeerName, peer_name};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -21,7 +22,6 @@ use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, R
 use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
 use super::{RequestHandler, Stopped};
-use crate::identity::{PeerName, peer_name};
 
 /// Timeout for the TLS handshake and the greeting of a new connection.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);

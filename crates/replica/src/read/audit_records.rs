@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::engine::record::Stored;
 
 use crate::{Page, Replica, Unavailable};
 

@@ -7,10 +7,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use quartermaster_system::space::Space;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
-
-use super::room::Space;
 
 /// The name of the file in the data directory. Its content has no meaning, and earlier releases ignore it.
 const FILE: &str = "ballast";

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 
 use crc32fast::hash as crc32;
+use quartermaster_system::durable;
 
 use super::error::StoreError;
 use super::state_db::StateDb;
-use crate::store::durable;
 
 const WHAT: &str = "checkpoint";
 /// The magic bytes at the start of the file; the digits are the format version. Chunks follow: length, checksum, bytes.

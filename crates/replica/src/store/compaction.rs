@@ -7,10 +7,10 @@
 use std::collections::VecDeque;
 use std::sync::PoisonError;
 
+use quartermaster_system::space::Space;
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
 use super::error::StoreError;
-use super::room::Space;
 use super::state_db::{StateDb, row_key};
 use super::tables::{Run, runs};
 

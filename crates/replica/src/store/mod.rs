@@ -31,8 +31,6 @@ pub(crate) use ballast::Ballast;
 pub use checksums::{Damage, Scrubbed};
 pub use error::{REPLACE, StoreError};
 pub use log_db::{LogBatch, LogDb};
-pub use quartermaster_system::durable;
-pub use room::Space;
 pub(crate) use snapshot_space::bytes_held_by;
 pub use state_db::{Checkpoint, CheckpointChunks, CheckpointWriter, Retention, Row, StateDb, StoredRow};
 pub use tuning::Sizes;

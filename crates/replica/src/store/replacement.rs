@@ -63,5 +63,6 @@ pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
 }
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    crate::store::durable::sync_dir(dir).map_err(|error| StoreError::system("data directory", dir, "sync", &error))
+    quartermaster_system::durable::sync_dir(dir)
+        .map_err(|error| StoreError::system("data directory", dir, "sync", &error))
 }

@@ -1,6 +1,6 @@
 //! Disk space of the `state` database: how much is free, how much a merge needs, and how much dropping rows would free.
 
-pub use quartermaster_system::space::Space;
+use quartermaster_system::space::Space;
 use rocksdb::{Range, ReadOptions};
 
 use super::error::StoreError;

@@ -35,11 +35,11 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::rand;
 use crc32fast::hash as crc32;
+use quartermaster_system::space::Space;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 use super::error::StoreError;
-use super::room::Space;
 
 const WHAT: &str = "write-ahead log";
 /// Extension of the copy that [`Wal::marked`] writes.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::record::Outcome;
 
 use super::fixture::{Fixture, LONG, long_deadline, usage, wait_until};
 use crate::peers::messages::LeaderId;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::command::{Command, Intent};
-use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use tokio::time::{Instant, sleep};
 
 use super::fixture::{Fixture, Node, admin, copy, long_deadline, usage, wait_until};

@@ -6,21 +6,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::name::{SlaveId, sha256};
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_system::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 use quartermaster_testkit::{free_address, noon_zone, wait_for_async};
 use quartermaster_types::api::MemberRole;
 use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::partitions::network::{self, Network};
-use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::peers::{CallFailed, Local, Peers, Security};
 use crate::types::Member;
@@ -97,7 +98,10 @@ impl Fixture {
 
     fn security(&self, id: u64) -> Security {
         let node = self.ca.issue_node(id).expect("a certificate");
-        let api = CertifiedKey { certificate: String::new(), key: crate::identity::Secret::new(String::new()) };
+        let api = CertifiedKey {
+            certificate: String::new(),
+            key: quartermaster_system::identity::Secret::new(String::new()),
+        };
         let identity = NodeIdentity { ca: self.ca.certificate().to_owned(), node, api };
         Security::Tls {
             server: peer_server(&identity).expect("a server config").into(),

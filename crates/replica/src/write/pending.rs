@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quartermaster_core::domain::command::IntentId;
-use quartermaster_core::domain::record::Record;
+use quartermaster_core::domain::engine::record::Record;
 use tokio::sync::oneshot;
 
 use crate::read::published_state::FrozenState;
@@ -203,7 +203,7 @@ impl PendingProposals {
 #[cfg(test)]
 mod tests {
     use quartermaster_core::domain::command::CommandKind;
-    use quartermaster_core::domain::record::Outcome;
+    use quartermaster_core::domain::engine::record::Outcome;
     use quartermaster_core::domain::time::Moment;
 
     use super::*;

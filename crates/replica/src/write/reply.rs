@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::{Command, Intent};
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::time::Moment;
 
 use crate::View;

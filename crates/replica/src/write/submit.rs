@@ -3,8 +3,8 @@
 use ::metrics::counter;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::origin::Origin;
-use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::engine::origin::Origin;
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 

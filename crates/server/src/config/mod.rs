@@ -16,10 +16,9 @@ use std::time::Duration;
 pub use network::Network;
 pub use node_file::NodeFile;
 use quartermaster_api::auth::oidc::{self, ProviderSettings};
-pub use quartermaster_common::address::is_host_and_port;
-pub use quartermaster_console::Manual;
-pub use quartermaster_types::LogFormat;
-use quartermaster_types::text;
+use quartermaster_console::Manual;
+use quartermaster_presentation::address::is_host_and_port;
+use quartermaster_types::{LogFormat, text};
 use serde::Deserialize;
 
 /// Default log filter. openraft logs each failed attempt to reach a peer; Quartermaster logs an unreachable peer once.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quartermaster_replica::durable;
+use quartermaster_system::durable;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, invalid, read_bounded};

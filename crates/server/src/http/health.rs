@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use hyper::header::ACCEPT;
 use hyper::{Method, StatusCode};
-use quartermaster_api::api::request::Head;
-use quartermaster_api::api::response::Response;
+use quartermaster_api::request::Head;
+use quartermaster_api::response::Response;
 use quartermaster_replica::{Consistency, Replica, Status};
 use serde::Serialize;
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quartermaster_api::api::shedding::Load;
+use quartermaster_api::shedding::Load;
 
 /// Replaces the longer timeouts when connections are scarce. It allows for one lost packet.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);

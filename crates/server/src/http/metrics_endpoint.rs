@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
-use quartermaster_api::api::DialectId;
-use quartermaster_api::api::error::{ApiError, BadRequest};
-use quartermaster_api::api::request::Head;
-use quartermaster_api::api::response::Response;
+use quartermaster_api::DialectId;
 use quartermaster_api::auth::Credentials;
+use quartermaster_api::error::{ApiError, BadRequest};
+use quartermaster_api::request::Head;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
@@ -28,10 +28,9 @@ use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable};
 use quartermaster_types::api::MemberRole;
 
-use super::ServerState;
 use super::health::Probe;
 use super::seat_releases::SeatReleases;
-use super::{gate_metrics, source_metrics};
+use super::{ServerState, gate_metrics, source_metrics};
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -102,7 +101,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             text.gauge(metrics::USAGE_BYTES, reported);
             backups(&mut text, &state);
             tokens(&mut text, &state);
-            quartermaster_api::api::gauges(&mut text, &state);
+            quartermaster_api::gauges(&mut text, &state);
             slaves(&mut text, &state);
             seats(&mut text, &state, &releases);
             self::messages(&mut text, &state);
@@ -117,10 +116,10 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
 fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
     let build = [
         env!("CARGO_PKG_VERSION"),
-        quartermaster_api::build_info::REVISION,
-        quartermaster_api::build_info::RUSTC,
-        quartermaster_api::build_info::OPENRAFT,
-        quartermaster_api::build_info::ROCKSDB,
+        quartermaster_presentation::build_info::REVISION,
+        quartermaster_presentation::build_info::RUSTC,
+        quartermaster_presentation::build_info::OPENRAFT,
+        quartermaster_presentation::build_info::ROCKSDB,
     ];
     text.gauge(metrics::BUILD_INFO, [(build.to_vec(), 1.0)]);
     let me = status.members.iter().find(|member| member.id == status.node);

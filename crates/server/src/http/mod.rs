@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ::metrics::{Gauge, gauge};
 use health::Health;
 use limits::{ConnectionLimiter, Limits};
-use quartermaster_api::api::Context;
+use quartermaster_api::Context;
 use quartermaster_console::{Console, Manual};
 use quartermaster_replica::metrics::{self, Recorder};
 use seat_releases::SeatReleases;

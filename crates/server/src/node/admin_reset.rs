@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::name::Hash;
-use quartermaster_core::domain::origin::Origin;
-use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::engine::origin::Origin;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_replica::identity::{AdminReset, IdentityError, NodeIdentity};
 use quartermaster_replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
+use quartermaster_system::identity::{AdminReset, IdentityError, NodeIdentity};
 use tokio::time::{Instant, sleep};
 
 /// Timeout for one attempt.

@@ -14,14 +14,14 @@ use quartermaster_api::backup::{self, Head, write};
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, BackupEvent};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::durable;
-use quartermaster_replica::identity::{CurrentSigner, Signer};
 use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable};
+use quartermaster_system::durable;
+use quartermaster_system::identity::{CurrentSigner, Signer};
 use quartermaster_system::room::{self, CheckedWriter, KEEP_FREE_VARIABLE};
 use tokio::time::{Instant, sleep};
 
@@ -261,7 +261,7 @@ fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
 mod tests {
     use quartermaster_core::domain::cluster::backup::Backups;
     use quartermaster_core::domain::state::RULES_6;
-    use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
+    use quartermaster_system::identity::{ClusterCa, NodeIdentity};
 
     use super::*;
 

@@ -5,13 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ::metrics::gauge;
-use quartermaster_core::domain::name::{Hash, hex, sha256};
-use quartermaster_replica::identity::{
+use quartermaster_core::codec::sha256::{Hash, sha256};
+use quartermaster_core::domain::name::hex;
+use quartermaster_replica::peers::Security;
+use quartermaster_replica::{CertificateStatus, metrics};
+use quartermaster_system::durable;
+use quartermaster_system::identity::{
     CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
     peer_server,
 };
-use quartermaster_replica::peers::Security;
-use quartermaster_replica::{CertificateStatus, durable, metrics};
 
 use super::NodeError;
 use crate::config::NodeConfig;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quartermaster_dns::resolver;
-use quartermaster_replica::identity::{NodeIdentity, PeerName, TicketMember, peer_client, peer_server};
+use quartermaster_system::identity::{NodeIdentity, PeerName, TicketMember, peer_client, peer_server};
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use quartermaster_replica::identity::IdentityError;
+use quartermaster_system::identity::IdentityError;
 use quartermaster_system::logging::LoggingError;
 
 use crate::config::ConfigError;

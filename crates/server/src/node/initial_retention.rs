@@ -10,9 +10,10 @@ use quartermaster_core::domain::account::right::live_user;
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::settings::{ChangeSettings, Settings};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::origin::Origin;
-use quartermaster_core::domain::record::Outcome;
-use quartermaster_replica::{Consistency, Replica, Unavailable, durable};
+use quartermaster_core::domain::engine::origin::Origin;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_replica::{Consistency, Replica, Unavailable};
+use quartermaster_system::durable;
 use tokio::time::Instant;
 
 /// The file's name within a data directory.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_replica::identity::{Ticket, peer_client, peer_server};
 use quartermaster_replica::peers::messages::{PeerCall, PeerReply};
 use quartermaster_replica::peers::{Local, Peers, Security};
 use quartermaster_replica::types::Member;
+use quartermaster_system::identity::{Ticket, peer_client, peer_server};
 use tokio::time::Instant;
 
 /// Timeout for one attempt to join, during which the leader has to write a log entry and change the membership.
@@ -35,7 +35,7 @@ pub async fn join(
     let security = if plain_peers {
         Security::PlainLoopback
     } else {
-        let bad = |error: quartermaster_replica::identity::IdentityError| JoinError::Refused(error.to_string());
+        let bad = |error: quartermaster_system::identity::IdentityError| JoinError::Refused(error.to_string());
         Security::Tls {
             server: peer_server(&ticket.identity).map_err(bad)?.into(),
             client: peer_client(&ticket.identity).map_err(bad)?.into(),

@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::node::{CreateTicket, MAX_TICKET_MS, TicketCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::sha256;
-use quartermaster_core::domain::record::Outcome;
-use quartermaster_replica::identity::Prepared;
+use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
+use quartermaster_system::identity::Prepared;
 use quartermaster_types::api::MemberRole;
 use tokio::time::{Instant, sleep};
 

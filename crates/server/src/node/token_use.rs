@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_api::api::Context;
+use quartermaster_api::Context;
 use tokio::time::Instant;
 
 /// How often token use is recorded. Each token is recorded at most once an hour, so most intervals write nothing.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_replica::identity::{Bootstrap, Prepared, Ticket, TicketMember, wall_clock};
+use quartermaster_system::identity::{Bootstrap, Prepared, Ticket, TicketMember, wall_clock};
 use tokio::time::{Instant, sleep};
 
 use super::dirs::{self, mark, remove};
@@ -42,13 +42,13 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
             ));
         }
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
-        quartermaster_replica::durable::sync_foreign(file);
+        quartermaster_system::durable::sync_foreign(file);
         let prepared = Prepared::read(file)?;
         let called = AtomicBool::new(false);
         let peers = node::bind_async(config.peer_listen)?;
         // Report an unusable API port now, not only after the other nodes have started.
         drop(node::bind_async(config.listen)?);
-        node::notify_ready();
+        quartermaster_system::systemd::notify_ready();
         tokio::select! {
             done = become_member(config, &prepared, &called) => done?,
             failed = empty::answer_probes(peers, &prepared.ticket.identity, &called) => match failed? {},

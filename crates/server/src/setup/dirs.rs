@@ -4,8 +4,7 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use quartermaster_replica::durable;
-pub use quartermaster_system::open_files::lock;
+use quartermaster_system::durable;
 
 use super::SetupError;
 

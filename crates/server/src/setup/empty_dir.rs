@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use quartermaster_replica::durable;
+use quartermaster_system::durable;
 
 use super::SetupError;
 use super::dirs::{self, entries, remove};
@@ -31,7 +31,8 @@ impl EmptyDir {
         undo: impl FnOnce(&str) -> Result<(), SetupError>,
     ) -> Result<EmptyDir, SetupError> {
         dirs::create(dir)?;
-        let lock = File::open(dir).and_then(dirs::lock).map_err(SetupError::file("write", dir))?;
+        let lock =
+            File::open(dir).and_then(quartermaster_system::open_files::lock).map_err(SetupError::file("write", dir))?;
         if dir.join(NodeFile::NAME).exists() {
             return Err(SetupError::invalid(format!("{} is not empty: it is a node's data directory", dir.display()))
                 .hint("start that node with `quartermaster serve`, or choose a new directory"));

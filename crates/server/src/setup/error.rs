@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quartermaster_api::auth::password::PasswordError;
 use quartermaster_client::ClientError;
-use quartermaster_replica::identity::IdentityError;
+use quartermaster_system::identity::IdentityError;
 
 use crate::config::ConfigError;
 use crate::node::NodeError;

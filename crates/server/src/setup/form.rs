@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_api::health::has_leader;
 use quartermaster_client::types::{Cluster, MemberRole};
 use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Request, host_of};
 use quartermaster_core::domain::name::is_name;
-use quartermaster_replica::identity::{ClusterCa, Ticket};
+use quartermaster_presentation::health::has_leader;
+use quartermaster_replica::types::Member;
+use quartermaster_system::identity::{ClusterCa, Ticket};
 use tokio::time::{Instant, sleep};
 
 use super::dirs::{self, entries, mark, remove};
@@ -23,7 +24,7 @@ use super::{
     new_authority, with_loopback, write_joined,
 };
 use crate::config::{NodeConfig, NodeFile};
-use crate::node::{self, Member};
+use crate::node;
 
 /// Marks a data directory that is being filled.
 pub(super) const FORMING: &str = "forming";
@@ -165,7 +166,7 @@ impl Plan {
                 Err(Halt::Fail(error)) => return Err(error),
                 Err(Halt::Wait(why)) if why != last_logged => {
                     tracing::info!(why, "waiting to form the cluster");
-                    node::notify_ready();
+                    quartermaster_system::systemd::notify_ready();
                     last_logged = why;
                 }
                 Err(Halt::Wait(_same)) => {}

@@ -1,8 +1,8 @@
 //! Validates the names and addresses that an operator gives to a new node.
 
-use quartermaster_common::address;
 use quartermaster_core::domain::name::{check_new_name, is_name};
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_presentation::address;
 
 use super::SetupError;
 use crate::node;
@@ -45,7 +45,7 @@ pub fn check_admin(name: &str) -> Result<(), SetupError> {
 
 /// Checks that `zone` is a known time zone.
 pub fn check_zone(zone: &str) -> Result<(), SetupError> {
-    if node::is_zone(zone) {
+    if quartermaster_system::zone::is_zone(zone) {
         return Ok(());
     }
     Err(SetupError::invalid(format!("invalid --zone {zone}: unknown time zone"))

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use quartermaster_replica::identity::ClusterCa;
+use quartermaster_system::identity::ClusterCa;
 use serde::{Deserialize, Serialize};
 
 use super::{SetupError, dirs};

@@ -6,11 +6,12 @@ use quartermaster_api::auth::password;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::name::Name;
-use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Ticket};
+use quartermaster_replica::types::Member;
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, Ticket};
 
 use super::{IssuedHosts, NodeRef, SetupError, check_admin, check_name, check_peer, check_zone, dirs};
 use crate::config::NodeFile;
-use crate::node::{self, Member};
+use crate::node;
 
 /// The id of a cluster's first node.
 const FIRST_NODE: u64 = 1;
@@ -85,7 +86,7 @@ pub fn certify(authority: &ClusterCa, node: u64, hosts: &[String]) -> Result<Nod
 
 /// Validates and hashes a password.
 pub fn hash_password(text: &str) -> Result<Name, SetupError> {
-    password::check(text).map_err(password::PasswordError::Length)?;
+    quartermaster_presentation::credentials::check_password(text).map_err(password::PasswordError::Length)?;
     Ok(password::hash(text)?.into())
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quartermaster_client::{host_of, port_of};
 use quartermaster_dns::resolver;
-use quartermaster_replica::identity::{ClusterCa, api_client, api_names};
+use quartermaster_system::identity::{ClusterCa, api_client, api_names};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

@@ -92,7 +92,7 @@ impl SharedDir {
         if !self.password_file().exists() {
             dirs::write_private(&self.password_file(), &format!("{}\n", random_hex(PASSWORD_BYTES)?))?;
         }
-        quartermaster_replica::durable::sync_foreign(&self.password_file());
+        quartermaster_system::durable::sync_foreign(&self.password_file());
         dirs::sync(&self.0)
     }
 

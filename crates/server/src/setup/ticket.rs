@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use quartermaster_client::{Client, types};
-use quartermaster_core::domain::name::{hex, sha256};
-use quartermaster_replica::identity::{ClusterCa, Secret, Ticket, TicketMember};
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::name::hex;
+use quartermaster_system::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use quartermaster_types::duration;
 
 use super::{SetupError, certify};

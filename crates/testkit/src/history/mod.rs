@@ -5,24 +5,24 @@ pub mod seats;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Right, TokenKind, UserCommand};
-use quartermaster_core::domain::checkpoint::encode_chunks;
 use quartermaster_core::domain::cluster::node::{CreateTicket, JoinNode, NodeAddress, NodeCommand, TicketCommand};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::engine::checkpoint::encode_chunks;
 use quartermaster_core::domain::license::in_force::{ReplaceLicense, StartGrant};
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
-use quartermaster_core::domain::name::{Name, Set, sha256};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::time::{Moment, NEVER};
 
 use crate::invariants;
-use crate::world::{DAY_MS, World, init, issuer, license, system};
-use crate::world::{source_description, source_reading};
+use crate::world::{DAY_MS, World, init, issuer, license, source_description, source_reading, system};
 
 /// One step of a history.
 #[derive(Debug, Clone)]

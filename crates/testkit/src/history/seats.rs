@@ -2,10 +2,11 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::name::{Map, Name, Set, sha256};
+use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::time::Moment;

@@ -7,10 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::account::tokens::Tokens;
 use quartermaster_core::domain::account::user_group::UserGroups;
-use quartermaster_core::domain::license::in_force;
-use quartermaster_core::domain::license::stack;
-use quartermaster_core::domain::license::warning;
-use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
+use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term, in_force, stack, warning};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::rules::Rules;

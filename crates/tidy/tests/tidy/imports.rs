@@ -7,18 +7,18 @@ use super::{File, Violation, expect_none, line_of, snippet, sources};
 const LAYERS: &[(&str, &[&str])] = &[
     ("crates/core/src/codec", &[]),
     ("crates/core/src/domain", &["codec"]),
-    ("crates/core/src/projection", &["domain"]),
-    ("crates/core/src/signing", &["domain"]),
+    ("crates/core/src/projection", &["codec", "domain"]),
+    ("crates/core/src/signing", &["codec", "domain"]),
     ("crates/system/src/identity", &["durable"]),
     ("crates/replica/src/log", &["store", "types"]),
     ("crates/replica/src/metrics", &[]),
-    ("crates/replica/src/peers", &["identity", "ignore", "types"]),
+    ("crates/replica/src/peers", &["ignore", "types"]),
     ("crates/replica/src/store", &[]),
     ("crates/replica/src/types", &[]),
-    ("crates/common/src/audit", &["csv"]),
+    ("crates/presentation/src/audit", &["csv"]),
     ("crates/api/src/auth", &[]),
     ("crates/api/src/backup", &[]),
-    ("crates/common/src/health", &[]),
+    ("crates/presentation/src/health", &[]),
     ("crates/server/src/config", &[]),
     ("crates/server/src/http", &["config"]),
     ("crates/server/src/node", &["config", "http"]),
@@ -86,12 +86,11 @@ fn layer_violations(file: &File) -> Vec<Violation> {
 }
 
 fn imports_between_dialects(file: &File) -> Vec<Violation> {
-    let Some(own) = DIALECTS.iter().find(|name| file.is_in(&format!("crates/api/src/api/{name}"))) else {
+    let Some(own) = DIALECTS.iter().find(|name| file.is_in(&format!("crates/api/src/{name}"))) else {
         return Vec::new();
     };
     let code = code(&file.text, false);
-    let others =
-        imports(&code, "crate::api").into_iter().filter(|(_, name)| name != own && DIALECTS.contains(&&**name));
+    let others = imports(&code, "crate").into_iter().filter(|(_, name)| name != own && DIALECTS.contains(&&**name));
     others.map(|(at, other)| file.violation(line_of(&code, at), format!("`{own}` must not import `{other}`"))).collect()
 }
 
@@ -111,7 +110,7 @@ fn dialects_do_not_import_each_other() {
 
 #[test]
 fn a_forbidden_import_is_found_in_every_spelling() {
-    let check = |text| layer_violations(&snippet("crates/core/src/domain/pool.rs", text)).len();
+    let check = |text| layer_violations(&snippet("crates/core/src/domain/state.rs", text)).len();
     for bad in [
         "use crate::signing;",
         "use crate::{codec::A, signing::{B, C}};",
@@ -124,6 +123,6 @@ fn a_forbidden_import_is_found_in_every_spelling() {
     for good in ["use crate::domain::state::State;", "// crate::signing", "use super::signing;"] {
         assert_eq!(check(good), 0, "{good}");
     }
-    let redis = snippet("crates/api/src/api/redis/handlers.rs", "use crate::api::{nuix::Seat, redis::Error};");
+    let redis = snippet("crates/api/src/redis/handlers.rs", "use crate::{nuix::Seat, redis::Error};");
     assert_eq!(imports_between_dialects(&redis).len(), 1);
 }

@@ -47,9 +47,11 @@ const VENDOR_NEUTRAL: [&str; 9] = [
 
 /// Files of these modules that name a vendor all the same: a built-in grant is made by an event, so its kind must have
 /// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads,
-/// and the agent has a reader for each product that can be a source. Metrics of the dialects are named after them.
+/// and the agent has a reader for each product that can be a source. Metrics of the dialects are named after them,
+/// and so are their log targets.
 const VENDOR_EXCEPTIONS: &[&str] = &[
     "crates/replica/src/metrics.rs",
+    "crates/system/src/logging.rs",
     "crates/agent/src/config/source.rs",
     "crates/agent/src/source/mod.rs",
     "crates/agent/src/source/redis.rs",
@@ -128,7 +130,7 @@ fn unfinished(file: &File) -> Vec<Violation> {
 
 /// In the rules and where an API maps its errors, a new variant must stop the build.
 fn open_matches(file: &File) -> Vec<Violation> {
-    let guarded = ["crates/core/src/domain/mod.rs", "crates/api/src/api/error.rs"].contains(&file.path.as_str())
+    let guarded = ["crates/core/src/domain/mod.rs", "crates/api/src/error.rs"].contains(&file.path.as_str())
         || file.path.ends_with("/errors.rs");
     let named = file.text.contains("clippy::wildcard_enum_match_arm");
     (guarded && !named).then(|| file.violation(1, "without `clippy::wildcard_enum_match_arm`")).into_iter().collect()
@@ -167,21 +169,26 @@ fn a_new_variant_stops_the_build() {
 #[test]
 fn impure_words_are_found_in_code_only() {
     let bad = "use std::collections::HashMap;\nfn f(x: f64) {}\nlet t = std::time::SystemTime::now();";
-    let lines: Vec<usize> =
-        impurities(&snippet("crates/core/src/domain/pool.rs", bad)).iter().map(|violation| violation.line).collect();
+    let lines: Vec<usize> = impurities(&snippet("crates/core/src/domain/pool/mod.rs", bad))
+        .iter()
+        .map(|violation| violation.line)
+        .collect();
     assert_eq!(lines, vec![1, 2, 3]);
-    assert_eq!(impurities(&snippet("crates/core/src/domain/pool.rs", "// HashMap, f64\nlet s = \"async\";")), vec![]);
+    assert_eq!(
+        impurities(&snippet("crates/core/src/domain/pool/mod.rs", "// HashMap, f64\nlet s = \"async\";")),
+        vec![]
+    );
     assert_eq!(impurities(&snippet("crates/replica/src/lib.rs", bad)), vec![]);
 }
 
 #[test]
 fn a_vendor_in_the_wrong_module_is_found() {
     for bad in ["enum Kind { SplunkFree }", "let x = \"redis_shards\";", "fn elastic() {}", "const NUIX: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("crates/core/src/domain/pool.rs", bad)).len(), 1, "{bad}");
-        assert_eq!(vendors(&snippet("crates/api/src/api/redis/schema.rs", bad)), vec![]);
+        assert_eq!(vendors(&snippet("crates/core/src/domain/pool/mod.rs", bad)).len(), 1, "{bad}");
+        assert_eq!(vendors(&snippet("crates/api/src/redis/schema.rs", bad)), vec![]);
     }
     for good in ["// Splunk says so", "fn redistribute() {}", "fn elasticity() {}", "const IMMUTABLE: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("crates/core/src/domain/pool.rs", good)), vec![], "{good}");
+        assert_eq!(vendors(&snippet("crates/core/src/domain/pool/mod.rs", good)), vec![], "{good}");
     }
     assert!(is_word(b'_'));
 }
@@ -191,5 +198,5 @@ fn untidy_files_are_found() {
     assert_eq!(layout(&snippet("src/a.rs", "fn f() {}")).len(), 1);
     assert_eq!(layout(&snippet("src/a.rs", "//! x\n#[ignore]\nfn f() {}")).len(), 1);
     assert_eq!(unfinished(&snippet("src/a.rs", &["//! TO", "DO later"].concat())).len(), 1);
-    assert_eq!(open_matches(&snippet("crates/api/src/api/redis/errors.rs", "//! x")).len(), 1);
+    assert_eq!(open_matches(&snippet("crates/api/src/redis/errors.rs", "//! x")).len(), 1);
 }

@@ -6,15 +6,15 @@ mod compare;
 use std::collections::{BTreeMap, BTreeSet};
 
 use books::Books;
-use quartermaster::domain::account::user::UserCommand;
-use quartermaster::domain::accounting::adjustment::AdjustUsage;
-use quartermaster::domain::checkpoint::{Loader, encode_chunks};
-use quartermaster::domain::cluster::restore::RestoreCluster;
-use quartermaster::domain::cluster::settings::ChangeSettings;
-use quartermaster::domain::command::Command;
-use quartermaster::domain::name::{Name, Set};
-use quartermaster::domain::state::{NEWEST_RULES, RULES_7};
-use quartermaster::domain::time::{Day, Moment};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::cluster::settings::ChangeSettings;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
+use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_testkit::world::{self, system};
 use serde_json::json;
 

@@ -8,8 +8,7 @@ use std::time::Instant;
 
 use chrono::{DateTime, FixedOffset};
 
-use crate::config::WatchFormat;
-use crate::config::{AgentSettings, Existing, WatchSettings};
+use crate::config::{AgentSettings, Existing, WatchFormat, WatchSettings};
 use crate::meter::MeasureResult;
 use crate::scan::SLOT_MS;
 use crate::tests::fixture::{Fixture, text};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quartermaster_core::domain::name::sha256;
+use quartermaster_core::codec::sha256::sha256;
 
 use super::fetch::{Failed, Published, json};
 use super::redeem::{Grant, form, redeem};

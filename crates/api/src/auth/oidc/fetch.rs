@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::header::ACCEPT;
 use quartermaster_client::Proxy;
 use quartermaster_client::http::{self, HttpError};
-use quartermaster_core::domain::name::{Hash, sha256};
+use quartermaster_core::codec::sha256::{Hash, sha256};
 use quartermaster_types::text;
 use reqwest::{Client, RequestBuilder};
 use serde::Deserialize;

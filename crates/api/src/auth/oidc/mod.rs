@@ -16,7 +16,8 @@ use std::sync::Arc;
 pub use claims::{Claims, quoted};
 pub use code_flow::{Attempt, Person};
 pub use provider::Provider;
-use quartermaster_core::domain::name::{hex, sha256};
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::name::hex;
 use serde_json::json;
 pub use settings::{CALLBACK_PATH, ProviderSettings, check};
 

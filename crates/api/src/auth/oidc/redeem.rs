@@ -2,7 +2,7 @@
 
 use hyper::header::CONTENT_TYPE;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quartermaster_core::domain::name::sha256;
+use quartermaster_core::codec::sha256::sha256;
 use reqwest::RequestBuilder;
 use serde::Deserialize;
 

@@ -42,8 +42,7 @@ use self::seats::{Holder, OnLoss};
 use super::signals::{self, Signals, TERMINATING};
 use super::take::SeatOptions;
 use super::vendor::Vendor;
-use crate::warnings;
-use crate::{Context, Failure, runtime};
+use crate::{Context, Failure, runtime, warnings};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -3,9 +3,10 @@
 use super::oidc::{OidcEvent, people};
 use super::user::User;
 use super::{check_not_system, check_password};
+use crate::codec::sha256::Hash;
 use crate::domain::cluster::ADMIN_ROLE;
 use crate::domain::event::Event;
-use crate::domain::name::{Hash, Name, Set, check_name};
+use crate::domain::name::{Name, Set, check_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 

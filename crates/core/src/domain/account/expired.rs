@@ -1,7 +1,8 @@
 //! Hashes of expired tokens. Since rules version 8, they are kept so that a client that uses an expired token gets a
 //! specific error.
 
-use crate::domain::name::{Hash, Map, Set};
+use crate::codec::sha256::Hash;
+use crate::domain::name::{Map, Set};
 use crate::domain::time::Moment;
 
 /// Maximum number of hashes in one list. The oldest is evicted first.

@@ -22,9 +22,9 @@ use right::{check_within_own, has_right, rights_of};
 use user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 
 use super::command::Intent;
-use super::deduplication;
+use super::engine::deduplication;
 use super::event::Event;
-use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
+use super::name::{MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::seat::event::{EndCause, SeatEvent};
@@ -32,6 +32,7 @@ use super::slave::pattern;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
+use crate::codec::sha256::Hash;
 
 /// Maximum number of users. Any change that could remove the last administrator visits all of them.
 pub const MAX_USERS: usize = 10_000;

@@ -10,7 +10,8 @@ use super::oidc::Oidc;
 use super::tokens::Tokens;
 use super::user::{Role, Token, TokenKind, User};
 use super::user_group::UserGroups;
-use crate::domain::name::{Hash, Map, Name, Set};
+use crate::codec::sha256::Hash;
+use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
 /// Users and everything that belongs to them.

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::token_use::NOTICE_MS;
 use super::user::{Token, TokenKind};
-use crate::domain::name::{Hash, Map, Name, Set};
+use crate::codec::sha256::Hash;
+use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
 /// Tokens by id, hash, owner and deadline. Checkpoints depend on the order of the fields.

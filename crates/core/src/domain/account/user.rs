@@ -5,8 +5,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::oidc::OidcCommand;
+use crate::codec::sha256::Hash;
 use crate::domain::command::CommandKind;
-use crate::domain::name::{Hash, Name, Set, SlaveId};
+use crate::domain::name::{Name, Set, SlaveId};
 use crate::domain::time::Moment;
 
 /// The sender of a command and their credential.

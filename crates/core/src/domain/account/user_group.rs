@@ -5,14 +5,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::license;
 use super::oidc::people;
 use super::right::{check_within_own, rights_of};
-use super::{MAX_ROLES_PER_USER, MAX_USERS};
+use super::{MAX_ROLES_PER_USER, MAX_USERS, license};
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
-use crate::domain::pool_owner;
+use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::{FIRST_RULES, State};
@@ -168,7 +167,7 @@ pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> 
     check_managed(state, name, None)?;
 
     let mut events = vec![Event::UserGroupDeleted { name: name.clone() }];
-    events.extend(pool_owner::disown(state, name));
+    events.extend(owner::disown(state, name));
     events.extend(people::end_unlinked(state, name, &Set::new()));
     Ok(events)
 }

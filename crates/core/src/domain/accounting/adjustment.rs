@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
 use super::{Accounting, MAX_DAYS};
+use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
-use crate::domain::origin::MAX_REASON_CHARS;
 use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::sha256::Hash;
 use crate::domain::event::Event;
-use crate::domain::name::{Hash, MAX_NAME_CHARS, Map, Name, check_name, check_range, check_text};
+use crate::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::node::{self, NodeAddress};
-use crate::domain::account;
 use crate::domain::accounting::lost;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_name};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
+use crate::domain::{account, seat};
 
 /// Maximum number of ancestors that are remembered: the original cluster and the most recent ones.
 const MAX_ANCESTORS: usize = 16;

@@ -10,10 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::{Token, TokenKind};
-use crate::domain::accounting;
 use crate::domain::event::Event;
-use crate::domain::gate;
-use crate::domain::job;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
@@ -21,10 +18,10 @@ use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::seat::{QueueEntry, Session, binding, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
-use crate::domain::source;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, MAX_LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
+use crate::domain::{accounting, gate, job, source};
 
 /// Sets cluster time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,19 +8,19 @@
 pub mod repeats;
 pub mod reports;
 
+use repeats::{RefusalCount, RefusalKey};
 use serde::{Deserialize, Serialize};
 
 use super::account::right::has_right;
 use super::account::scope::{is_fleet, own_slave};
 use super::account::user::Right;
 use super::command::{Class, CommandKind, Intent};
+use super::engine::record::{Outcome, Record};
 use super::event::Event;
 use super::name::{Map, Name, SlaveId};
-use super::record::{Outcome, Record};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::state::State;
-use repeats::{RefusalCount, RefusalKey};
 
 /// Maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
 /// password and tokens.

@@ -7,12 +7,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
+use crate::codec::blake3::blake3;
 use crate::domain::account::scope::is_scoped;
 use crate::domain::command::{Class, CommandKind};
-use crate::domain::deadline::MAX_DEADLINES_PER_BATCH;
+use crate::domain::engine::deadline::MAX_DEADLINES_PER_BATCH;
+use crate::domain::engine::record::{Outcome, RECORD_FORMAT, Record};
 use crate::domain::event::Event;
-use crate::domain::name::{Name, blake3};
-use crate::domain::record::{Outcome, RECORD_FORMAT, Record};
+use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::seat::history::refused_type;

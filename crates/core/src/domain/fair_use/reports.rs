@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Limit;
+use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::name::{Map, Name, SlaveId};
-use crate::domain::record::{Outcome, Record};
 use crate::domain::rules::Rules;
 use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::State;

@@ -20,7 +20,6 @@ use super::command::CommandKind;
 use super::event::Event;
 use super::name::{Map, Name, SlaveId};
 use super::pool::{self, CreatePool, EditPool, PoolUid};
-use super::pool_owner;
 use super::refusal::Refusal;
 use super::slave::transient;
 use super::state::State;
@@ -172,13 +171,13 @@ impl Gates {
 pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Result<Vec<Event>, Refusal> {
     match command {
         GateCommand::CreatePool { create, owner, policy } => {
-            let events = pool_owner::assign(state, actor, pool::create(state, create)?, &create.pool, owner.as_ref())?;
+            let events = pool::owner::assign(state, actor, pool::create(state, create)?, &create.pool, owner.as_ref())?;
             policy::configure(state, events, &create.pool, *policy)
         }
         GateCommand::EditPool { edit, owner, policy } => {
             let mut events = pool::edit(state, edit)?;
             if let Some(owner) = owner {
-                events = pool_owner::assign(state, actor, events, &edit.pool, owner.as_ref())?;
+                events = pool::owner::assign(state, actor, events, &edit.pool, owner.as_ref())?;
             }
             policy::configure(state, events, &edit.pool, *policy)
         }

@@ -1,8 +1,8 @@
 //! The names and terms of the built-in licenses, which need no issuer.
 
-use super::in_force;
-use super::{BuiltinGrant, Format, License, LicenseId, Meter, Term};
-use crate::domain::name::{Name, Set, sha256};
+use super::{BuiltinGrant, Format, License, LicenseId, Meter, Term, in_force};
+use crate::codec::sha256::sha256;
+use crate::domain::name::{Name, Set};
 use crate::domain::time::{Moment, NEVER};
 
 /// Duration of the trial.

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::term::LevelLimit;
 use super::{BuiltinGrant, Format, License, Term};
+use crate::codec::sha256::sha256;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::event::Event;
-use crate::domain::name::{Name, hex, sha256};
+use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::Level;
 use crate::domain::state::State;

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::sha256::sha256;
 use crate::domain::event::Event;
 use crate::domain::license;
-use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, hex, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, hex};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;

@@ -28,12 +28,13 @@ use term::{IssueOrder, LevelLimit};
 use super::account::license::{self, AccountGrant};
 use super::event::Event;
 use super::job::limits::SeatLimits;
-use super::name::{Hash, MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
+use super::name::{MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, NEVER};
 use super::{job, pool, seat};
+use crate::codec::sha256::Hash;
 
 /// A license's content hash: the SHA-256 of its signed bytes, or of its name if it is built in.
 pub type LicenseId = Hash;

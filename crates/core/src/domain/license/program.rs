@@ -6,7 +6,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Format, License, LicenseStatus, MAX_TERMS_BEFORE_RULES_7, Term};
-use crate::domain::name::{Hash, Name};
+use crate::codec::sha256::Hash;
+use crate::domain::name::Name;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 

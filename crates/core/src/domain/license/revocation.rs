@@ -1,7 +1,6 @@
 //! Licenses that cannot be installed again, because they were revoked or superseded by a later revision.
 
-use super::in_force;
-use super::{Format, License, LicenseId, Term};
+use super::{Format, License, LicenseId, Term, in_force};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;

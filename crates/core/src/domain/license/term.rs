@@ -6,11 +6,10 @@ use super::program::MAX_SITES;
 use super::stack::{self, POOLABLE_GROUP};
 use super::{License, MAX_NAMES_PER_TERM, MAX_WINDOW_DAYS, Meter, Term};
 use crate::domain::account::license;
-use crate::domain::job;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat;
 use crate::domain::state::State;
+use crate::domain::{job, seat};
 
 /// A limit for a gauge, summed over the slaves that are not silent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

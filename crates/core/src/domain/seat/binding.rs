@@ -24,8 +24,8 @@ use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, Session, apply};
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name, Set, check_new_name, check_range, check_text, shortened};
 use crate::domain::refusal::Refusal;
+use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Description, MAX_TEXT_CHARS, Meter, Reading, check_count};
-use crate::domain::source_survey::{Holding, holders_of};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 

@@ -11,11 +11,12 @@ use super::{
     MAX_SEATS_PER_USER_BEFORE_RULES_9, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, evidence,
     lease, principals,
 };
+use crate::codec::sha256::Hash;
 use crate::domain::account::MAX_TOKENS;
 use crate::domain::command::Intent;
-use crate::domain::deduplication;
+use crate::domain::engine::deduplication;
 use crate::domain::job;
-use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, check_range, check_text};
+use crate::domain::name::{MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;

@@ -6,7 +6,8 @@ use super::binding::{Binding, Count};
 use super::evidence::{Assessment, Ending};
 use super::rules::{Principal, SeatRules};
 use super::{QueueEntry, Session};
-use crate::domain::name::{Hash, Name};
+use crate::codec::sha256::Hash;
+use crate::domain::name::Name;
 use crate::domain::time::Moment;
 
 /// Describes why a session or queue entry ended. New variants go at the end.

@@ -17,7 +17,7 @@ use super::weight::Weight;
 use super::{MAX_SEATS_PER_TERM, Session, apply};
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name};
-use crate::domain::source_survey::{Holding, Survey, holders_of};
+use crate::domain::source::survey::{Holding, Survey, holders_of};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 

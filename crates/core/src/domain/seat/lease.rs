@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
 use super::{QueueEntry, Session, binding, cover, outage, proofs};
+use crate::codec::sha256::Hash;
 use crate::domain::account::user::Actor;
 use crate::domain::account::{derived, seat_token};
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{SeatGrant, program};
-use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;

@@ -30,11 +30,12 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{CommandKind, Intent};
 use super::event::Event;
-use super::name::{Hash, Name, Set};
+use super::name::{Name, Set};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, Stamp};
+use crate::codec::sha256::Hash;
 
 /// Maximum number of sessions at a time in the cluster: a quarter of a million are about 150 MB.
 pub const MAX_SESSIONS: usize = 250_000;

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Session;
 use super::event::SeatEvent;
-use crate::domain::account::{self, user::Token};
+use crate::domain::account::user::Token;
+use crate::domain::account::{self};
 use crate::domain::name::Set;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;

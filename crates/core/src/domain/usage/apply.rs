@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::day::PoolUsage;
-use super::id_hash;
-use super::report::{CodedText, CountedReport, ReportRef};
-use super::{late, sequence};
+use super::report::{CountedReport, ReportRef};
+use super::{id_hash, late, sequence};
+use crate::codec::dictionary::CodedText;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;

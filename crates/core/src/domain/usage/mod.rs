@@ -29,11 +29,11 @@ use shape::{check_shape, disallowed, shorten, sum};
 
 use super::account::scope;
 use super::account::user::Actor;
+use super::engine::record::{Decided, Outcome};
 use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
-use super::name::{Name, Set, SlaveId, sha256};
+use super::name::{Name, Set, SlaveId};
 use super::pool::{Pool, PoolUid};
-use super::record::{Decided, Outcome};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::slave::pending::{PendingCount, PendingCounts};
@@ -46,6 +46,7 @@ use super::slave::{
 };
 use super::state::State;
 use super::time::{Day, Moment};
+use crate::codec::sha256::sha256;
 
 /// Counts the reports of one intent. The state is not updated until all of them have been processed, so this struct
 /// tracks what has been counted so far.

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use smallvec::SmallVec;
 
-pub use crate::codec::dictionary::CodedText;
+use crate::codec::dictionary::CodedText;
 use crate::codec::intern::interned;
 use crate::domain::event::ReportCounted;
 use crate::domain::name::Name;

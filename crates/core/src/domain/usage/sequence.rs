@@ -2,7 +2,8 @@
 //! it.
 
 use crate::codec::intern::interned;
-use crate::domain::name::{Name, sha256};
+use crate::codec::sha256::sha256;
+use crate::domain::name::Name;
 use crate::domain::slave::{
     Epoch, Epochs, MAX_CLOSED_EPOCHS, MAX_MISSING_RANGES, MAX_OPEN_EPOCHS, Range, ReportRefusal,
 };

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::report::{CodedText, ReportRef, RowRef, RowRefs};
+use super::report::{ReportRef, RowRef, RowRefs};
+use crate::codec::dictionary::CodedText;
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
 use crate::domain::slave::{
     MAX_LEVELS_PER_REPORT, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, MAX_ROWS_PER_REPORT, ReportRefusal,

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::domain::engine::record::Record;
 use crate::domain::event::Event;
 use crate::domain::name::Name;
-use crate::domain::record::Record;
 use crate::domain::seat::Session;
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::seat::state::Tally;

@@ -3,8 +3,8 @@
 use proptest::collection::btree_set;
 use proptest::prelude::*;
 use quartermaster_core::domain::account::user::UserCommand;
-use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::slave::pattern::Patterns;

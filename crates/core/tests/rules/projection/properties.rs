@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::projection::hours::{HOUR_MS, HOURS, Volume};

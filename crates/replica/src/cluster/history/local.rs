@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::base::BoxFuture;
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::rules::Rules;
 
 use crate::PageBack;

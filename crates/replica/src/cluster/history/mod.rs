@@ -10,13 +10,14 @@ use std::io::ErrorKind;
 use std::sync::{Arc, OnceLock};
 
 use local::{bootstrap_mark, history};
+use quartermaster_system::durable;
 
 use crate::log::LogHandle;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::StartError;
 use crate::peers::history::{Applied, Conflict};
 use crate::peers::messages::{LogId, Vote};
-use crate::store::{Ballast, REPLACE, durable};
+use crate::store::{Ballast, REPLACE};
 use crate::types::Phase;
 
 /// Supplies this node's data to the peer transport. `run` identifies this process.

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use quartermaster_dns::{Problem, host_name, resolver};
+use quartermaster_system::durable;
 use tokio::time::{Instant, sleep};
 
 use crate::node::shared::Shared;
-use crate::store::durable;
 use crate::types::LookupProblem;
 
 /// The name of the address file in the data directory. It is only a cache, and earlier releases ignore it.

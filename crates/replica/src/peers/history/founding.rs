@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::Conflict;

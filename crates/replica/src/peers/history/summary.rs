@@ -1,7 +1,7 @@
 //! What a node tells a peer about its log and journal since message set 5. These types are sent to peers, so their
 //! fields cannot change.
 
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
 use crate::peers::messages::{Acknowledged, LogId, Vote};

@@ -1,6 +1,6 @@
 //! The storage that as-of queries read from: a node's journal and its checkpoints.
 
-use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::engine::record::Stored;
 
 use super::Scope;
 use crate::apply::journal::{Journal, Unreadable};

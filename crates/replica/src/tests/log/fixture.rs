@@ -1,8 +1,7 @@
 //! Fixtures for the log tests: a log on disk, crash-consistent copies of it, and entries.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use bytes::Bytes;
 use openraft::entry::RaftEntry;

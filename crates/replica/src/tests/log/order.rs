@@ -1,7 +1,8 @@
 //! Tests of the ordering and durability of log operations, and of reopening the log after a crash between any two.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::StreamExt;
 use openraft::storage::{LeaderBoundedStreamError, RaftLogReader, RaftLogStorage, RaftLogStorageExt};

@@ -11,7 +11,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
-use quartermaster_core::domain::name::Hash;
+use quartermaster_core::codec::sha256::Hash;
 use tokio::time::{Instant, sleep};
 
 use super::plan::Fault::{self, Crash, Cut, Throttle};

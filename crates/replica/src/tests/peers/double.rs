@@ -8,13 +8,13 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use openraft::base::BoxStream;
 use openraft::raft::StreamAppendError;
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, peer_client, peer_server};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::identity::{ClusterCa, NodeIdentity, peer_client, peer_server};
 use crate::peers::client::lock;
 use crate::peers::messages::{
     AppendRequest, AppendResult, Build, LeaderId, LogId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta,

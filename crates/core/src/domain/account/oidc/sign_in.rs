@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Fingerprint, GroupLink, Identity, OidcEvent, OidcRefusal, TrustRule, Voucher, check_claim, people};
+use crate::codec::sha256::Hash;
 use crate::domain::account::right::live_user;
 use crate::domain::account::user::{Token, TokenKind, User};
 use crate::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_GROUPS_PER_USER};
@@ -11,7 +12,7 @@ use crate::domain::account::{MAX_TOKENS, MAX_USERS, TokenRequest, check_not_syst
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::evolve;
-use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, Set, check_new_name, check_range, check_text};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, check_new_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;

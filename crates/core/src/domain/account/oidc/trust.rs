@@ -11,7 +11,7 @@ use crate::domain::account::{check_not_above, end_waiting, find_user};
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set, check_name, check_range, shortened};
-use crate::domain::pool_owner;
+use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
@@ -115,7 +115,7 @@ pub(super) fn set(
 ) -> Result<Vec<Event>, Refusal> {
     let oidc = &state.accounts.oidc;
     check_not_above(state, intent, user, find_user(state, user)?)?;
-    if pool_owner::owned_by(state, user).next().is_some() {
+    if owner::owned_by(state, user).next().is_some() {
         check_within_own(state, &intent.actor, &[Right::View])?;
     }
     check_count("trust rules", &oidc.trust, user, rules.len())?;

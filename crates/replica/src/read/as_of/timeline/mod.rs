@@ -6,8 +6,8 @@
 mod runs;
 
 use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::time::Moment;
 
 use super::{Archive, AsOfError, Point, Query, When};

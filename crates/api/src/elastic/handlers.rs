@@ -1,0 +1,377 @@
+//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+
+use ::metrics::counter;
+use hyper::{Method, StatusCode};
+use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::in_force::{
+    ReplaceLicense, StartGrant, TRIAL_KINDS, is_trial_available, mode_of,
+};
+use quartermaster_core::domain::license::{BuiltinGrant, License};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::signing::elastic::{self, Envelope};
+use quartermaster_core::signing::{Document, LicenseError};
+use quartermaster_replica::{Consistency, metrics};
+use quartermaster_types::text;
+
+use super::json::{Node, list, object};
+use super::params::{self, Common};
+use super::{VERSION, license, media, warnings};
+use crate::Call;
+use crate::error::{ApiError, BadRequest};
+use crate::request::check_depth;
+use crate::response::Response;
+use crate::router::Result;
+
+/// Maximum body size on endpoints that take none, so that a client that sends one by mistake still gets a response.
+const MAX_STRAY_BYTES: usize = 8 << 10;
+/// Introduces the list of features that are lost when a license is replaced.
+const UPDATE: &str = "This license update requires acknowledgement. To acknowledge the license, please read the following \
+                      messages and update the license again, this time with the \"acknowledge=true\" parameter:";
+const BASIC: &str = "This license update requires acknowledgement. To acknowledge the license, please read the following \
+                     messages and call /start_basic again, this time with the \"acknowledge=true\" parameter:";
+const TRIAL: &str = "A cluster can start a trial only once. To start it, please read the following messages and \
+                     call /start_trial again, this time with the \"acknowledge=true\" parameter:";
+/// A deprecated parameter of requests that read the license.
+pub(super) const ACCEPT_ENTERPRISE: &str = "accept_enterprise";
+/// The error of `/_license` for an uploaded basic license when the policy refuses those.
+pub(super) const NO_BASIC: &str = "Installing basic licenses is no longer allowed. Use the POST /_license/start_basic API \
+                                   to install a basic license that does not expire.";
+
+/// The checks that every route makes first: for unknown parameters, invalid times, and a body where none is allowed.
+pub(super) async fn check(call: &mut Call) -> Result<()> {
+    common(call)?;
+    for name in params::TIMES {
+        params::time(&call.head, name)?;
+    }
+    if matches!(call.head.method, Method::PUT | Method::POST) && call.route.path == "/_license" {
+        return Ok(());
+    }
+    check_no_body(call).await
+}
+
+pub(super) fn common(call: &Call) -> Result<Common> {
+    Ok(params::common(&call.head, call.route.vendor_query)?)
+}
+
+/// Whether a basic license can be started.
+pub(super) fn basic_status(call: &Call) -> Result {
+    let current = license::in_force(&call.view().state);
+    let basic = current.is_some_and(|license| mode_of(&license.kind) == mode_of("basic"));
+    Ok(render(call, &common(call)?, object([("eligible_to_start_basic", (!basic).into())])))
+}
+
+/// Whether the trial is still available.
+pub(super) fn trial_status(call: &Call) -> Result {
+    let available = is_trial_available(&call.view().state);
+    Ok(render(call, &common(call)?, object([("eligible_to_start_trial", available.into())])))
+}
+
+/// Renders a response with the request's format options; compact by default.
+pub(super) fn render(call: &Call, common: &Common, node: Node) -> Response {
+    response(call, StatusCode::OK, node.filtered(&common.filter).text(common.pretty.unwrap_or(false)))
+}
+
+/// Like [`render`], but indented by default, as the product does on some endpoints.
+fn render_pretty(call: &Call, common: &Common, node: Node) -> Response {
+    response(call, StatusCode::OK, node.filtered(&common.filter).text(common.pretty.unwrap_or(true)))
+}
+
+fn response(call: &Call, status: StatusCode, text: String) -> Response {
+    let response = Response::of(status, media::response_type(&call.head).header(), text);
+    if status == StatusCode::FORBIDDEN { response } else { response.with("x-elastic-product", "Elasticsearch") }
+}
+
+async fn check_no_body(call: &mut Call) -> Result<()> {
+    media::check(&call.head, false)?;
+    if call.body.read_unpacked(&call.head, MAX_STRAY_BYTES).await?.is_empty() {
+        return Ok(());
+    }
+    let request = format!("{} {}", call.head.method, call.head.display_path());
+    Err(params::bad("body", format!("request [{request}] does not support having a body")).into())
+}
+
+pub(super) fn build_hash() -> &'static str {
+    quartermaster_presentation::build_info::REVISION
+}
+
+/// Describes the server.
+pub(super) fn root(call: &Call) -> Result {
+    let state = &call.view().state;
+    let status = call.cx.replica.status();
+    let me = status.members.iter().find(|member| member.id == status.node);
+    let version = object([
+        ("number", VERSION.into()),
+        ("build_flavor", "default".into()),
+        ("build_type", "tar".into()),
+        ("build_hash", build_hash().into()),
+        ("build_date", "2026-01-01T00:00:00.000000000Z".into()),
+        ("build_snapshot", false.into()),
+        ("lucene_version", "10.2.2".into()),
+        ("minimum_wire_compatibility_version", "8.19.0".into()),
+        ("minimum_index_compatibility_version", "8.0.0".into()),
+    ]);
+    let node = object([
+        ("name", me.map(|member| member.member.name.clone()).unwrap_or_default().into()),
+        ("cluster_name", state.cluster_name.as_str().into()),
+        ("cluster_uuid", state.cluster_id.as_str().into()),
+        ("version", version),
+        ("tagline", "You Know, for Search".into()),
+    ]);
+    Ok(render_pretty(call, &common(call)?, node))
+}
+
+/// Reads the deprecated `accept_enterprise`, which may only be `true`. Whatever it is, the response has a warning.
+fn accept_enterprise(call: &Call) -> Result<bool> {
+    match params::flag(&call.head, ACCEPT_ENTERPRISE)? {
+        Some(false) => {
+            let what = "The [accept_enterprise] parameters may not be false".to_owned();
+            Err(params::bad(ACCEPT_ENTERPRISE, what).into())
+        }
+        flag => Ok(flag.is_some()),
+    }
+}
+
+/// Adds the warning that `accept_enterprise` is deprecated.
+pub(super) fn with_warning(response: Response, warn: bool) -> Response {
+    let text = format!(
+        "299 Elasticsearch-{VERSION}-{} \"Including [accept_enterprise] in get license requests is deprecated. The \
+         parameter will be removed in the next major version\"",
+        build_hash()
+    );
+    if warn { response.with("warning", &text) } else { response }
+}
+
+/// The license in force.
+pub(super) fn get(call: &Call) -> Result {
+    let common = common(call)?;
+    params::flag(&call.head, "local")?;
+    let warn = accept_enterprise(call)?;
+    let state = &call.view().state;
+    let Some(license) = license::in_force(state) else {
+        return Ok(response(call, StatusCode::NOT_FOUND, "{}".to_owned()));
+    };
+    let details = license::details(license, state, common.human.unwrap_or(false));
+    Ok(with_warning(render_pretty(call, &common, object([("license", details)])), warn))
+}
+
+/// The license and the features, for consoles.
+pub(super) fn xpack(call: &Call) -> Result {
+    let common = common(call)?;
+    let warn = accept_enterprise(call)?;
+    let human = common.human.unwrap_or(true);
+    let state = &call.view().state;
+    let license = license::in_force(state);
+    let categories = call.head.param("categories").map(|names| names.split(',').map(str::trim).collect::<Vec<&str>>());
+    let wants = |name: &str| categories.as_ref().is_none_or(|names| names.contains(&name) || names.contains(&"_all"));
+    let mut members = Vec::new();
+    if wants("build") {
+        let build = object([("hash", build_hash().into()), ("date", "2026-01-01T00:00:00.000Z".into())]);
+        members.push(("build".to_owned(), build));
+    }
+    if wants("license") {
+        let summary = license.map_or(Node::Leaf(serde_json::Value::Null), |one| license::summary(one, state, human));
+        members.push(("license".to_owned(), summary));
+    }
+    if wants("features") {
+        members.push(("features".to_owned(), license::features(license, state)));
+    }
+    if human {
+        members.push(("tagline".to_owned(), "You know, for X".into()));
+    }
+    Ok(with_warning(render(call, &common, Node::Object(members)), warn))
+}
+
+/// The result of an upload, in the product's terms.
+enum UploadOutcome {
+    Valid,
+    Invalid,
+    Expired,
+    Unacknowledged { from: Name, to: Name, older: bool },
+}
+
+/// Replaces the license in force.
+pub(super) async fn put(call: &mut Call) -> Result {
+    let common = common(call)?;
+    let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
+    let body = call.body.read_unpacked(&call.head, call.cx.limits.license_bytes).await?;
+    media::check(&call.head, !body.is_empty())?;
+    if body.is_empty() {
+        return Err(params::bad("body", "The license must be provided in the request body".to_owned()).into());
+    }
+    let outcome = install(call, &body, acknowledged).await;
+    let result = match &outcome {
+        Ok(UploadOutcome::Valid) => "installed",
+        Ok(UploadOutcome::Invalid) => "bad_signature",
+        Err(ApiError::License(_) | ApiError::BadRequest(_)) => "malformed",
+        Ok(UploadOutcome::Expired | UploadOutcome::Unacknowledged { .. }) | Err(_) => "refused",
+    };
+    counter!(metrics::LICENSE_INSTALLS, "dialect" => "elastic", "result" => result).increment(1);
+    let (acknowledged, status, messages) = match outcome? {
+        UploadOutcome::Valid => (true, "valid", None),
+        UploadOutcome::Invalid => (true, "invalid", None),
+        UploadOutcome::Expired => (true, "expired", None),
+        UploadOutcome::Unacknowledged { from, to, older } => {
+            (false, "valid", Some(warnings::acknowledge(UPDATE, &from, &to, older)))
+        }
+    };
+    let mut members =
+        vec![("acknowledged".to_owned(), Node::from(acknowledged)), ("license_status".to_owned(), status.into())];
+    members.extend(messages.map(|messages| ("acknowledge".to_owned(), messages)));
+    Ok(render(call, &common, Node::Object(members)))
+}
+
+async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
+    let text = &text::decode(body)
+        .map_err(|error| LicenseError::Unreadable(format!("a license must be text, but the body is {error}")))?;
+    check_depth(body)?;
+    let state = &call.view().state;
+    let Some(envelope) = choose(elastic::parse_all(text)?, state) else {
+        return Err(BadRequest::BadBody { what: "Validation Failed: 1: license is missing;".to_owned() }.into());
+    };
+    let basic = mode_of(&envelope.spec.kind) == mode_of("basic");
+    if basic && policy::current_choice(state, Policy::SignedBasic) == Choice::Refuse {
+        return Err(Refusal::SignedBasicRefused.into());
+    }
+    let Some(license) = verify(call, Document::Elastic(Box::new(envelope))).await? else {
+        return Ok(UploadOutcome::Invalid);
+    };
+    let request = ReplaceLicense { license: Box::new(license), acknowledged, in_use: Vec::new() };
+    match call.submit(Command::ReplaceLicense(request), body).await {
+        Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => Ok(UploadOutcome::Valid),
+        Err(ApiError::Refused(Refusal::LicenseExpired { .. })) => Ok(UploadOutcome::Expired),
+        Err(ApiError::Refused(Refusal::NeedsAcknowledgement { from, to, older })) => {
+            Ok(UploadOutcome::Unacknowledged { from, to, older })
+        }
+        Err(ApiError::Refused(
+            Refusal::NotYetValid { .. }
+            | Refusal::NoSuchKey { .. }
+            | Refusal::KeyDistrusted { .. }
+            | Refusal::LicenseRevoked { .. }
+            | Refusal::LicenseSuperseded { .. },
+        )) => Ok(UploadOutcome::Invalid),
+        Err(error) => Err(error),
+    }
+}
+
+/// Picks the most recently issued license that has not expired; if all have, the most recently issued one.
+fn choose(mut all: Vec<Envelope>, state: &State) -> Option<Envelope> {
+    all.sort_by_key(|envelope| std::cmp::Reverse(envelope.spec.issue_ms));
+    let unexpired = all.iter().position(|envelope| envelope.spec.expires() > state.now);
+    (!all.is_empty()).then(|| all.swap_remove(unexpired.unwrap_or(0)))
+}
+
+/// Returns the license if a trusted key signed it. Another node may have added the key a moment ago, so an unknown key
+/// is looked up again in the latest state.
+async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
+    let read = match document.read(&call.view().state.licensing.keys) {
+        Err(LicenseError::UnknownKey { .. }) => {
+            let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+            document.read(&view.state.licensing.keys)
+        }
+        other => other,
+    };
+    match read {
+        Ok(license) => Ok(Some(license)),
+        Err(
+            LicenseError::UnknownKey { .. } | LicenseError::DistrustedKey { .. } | LicenseError::BadSignature { .. },
+        ) => Ok(None),
+        Err(problem) => Err(problem.into()),
+    }
+}
+
+/// Replaces the license in force with the free basic license.
+pub(super) async fn delete(call: &mut Call) -> Result {
+    let common = common(call)?;
+    match start(call, BuiltinGrant::ElasticBasic, "basic", true).await {
+        Ok(()) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
+            Ok(render(call, &common, object([("acknowledged", true.into())])))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn start(call: &mut Call, grant: BuiltinGrant, kind: &str, acknowledged: bool) -> Result<()> {
+    let request = StartGrant { grant, kind: kind.into(), acknowledged };
+    call.submit(Command::StartGrant(request), b"").await.map(|_| ())
+}
+
+/// The response of `start_basic` or `start_trial` when nothing was started, with the reason.
+fn not_started(
+    call: &Call,
+    common: &Common,
+    status: StatusCode,
+    members: [(&str, Node); 3],
+    messages: Option<Node>,
+) -> Response {
+    let Node::Object(mut all) = object(members) else { return response(call, status, "{}".to_owned()) };
+    all.extend(messages.map(|messages| ("acknowledge".to_owned(), messages)));
+    let text = Node::Object(all).filtered(&common.filter).text(common.pretty.unwrap_or(false));
+    response(call, status, text)
+}
+
+pub(super) async fn start_basic(call: &mut Call) -> Result {
+    let common = &common(call)?;
+    let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
+    let failure = |acknowledged: bool, reason: &str| {
+        [
+            ("acknowledged", Node::from(acknowledged)),
+            ("basic_was_started", false.into()),
+            ("error_message", reason.into()),
+        ]
+    };
+    match start(call, BuiltinGrant::ElasticBasic, "basic", acknowledged).await {
+        Ok(()) => Ok(render(call, common, object([("acknowledged", true.into()), ("basic_was_started", true.into())]))),
+        Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
+            let members = failure(true, "Operation failed: Current license is basic.");
+            Ok(not_started(call, common, StatusCode::FORBIDDEN, members, None))
+        }
+        Err(ApiError::Refused(Refusal::NeedsAcknowledgement { from, to, older })) => {
+            let messages = warnings::acknowledge(BASIC, &from, &to, older);
+            let members = failure(false, "Operation failed: Needs acknowledgement.");
+            Ok(not_started(call, common, StatusCode::OK, members, Some(messages)))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn start_trial(call: &mut Call) -> Result {
+    let common = &common(call)?;
+    let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
+    let kind = call.head.param("type").unwrap_or("trial").to_ascii_lowercase();
+    if !TRIAL_KINDS.contains(&kind.as_str()) {
+        let (kind, kinds) = (quartermaster_presentation::refusal_messages::truncate(&kind), TRIAL_KINDS.join(","));
+        let what = match mode_of(&kind) {
+            Some(_) => format!("Cannot start trial of type [{kind}]. Valid trial types are [{kinds}]"),
+            None => format!("unrecognised license type [ {kind}], supported license types are [{kinds}]"),
+        };
+        return Err(params::bad("type", what).into());
+    }
+    let failure = |acknowledged: bool, reason: &str| {
+        [
+            ("acknowledged", Node::from(acknowledged)),
+            ("trial_was_started", false.into()),
+            ("error_message", reason.into()),
+        ]
+    };
+    match start(call, BuiltinGrant::ElasticTrial, &kind, acknowledged).await {
+        Ok(()) => {
+            let members =
+                [("acknowledged", true.into()), ("trial_was_started", true.into()), ("type", kind.as_str().into())];
+            Ok(render(call, common, object(members)))
+        }
+        Err(ApiError::Refused(Refusal::TrialUsed)) => {
+            let members = failure(acknowledged, "Operation failed: Trial was already activated.");
+            Ok(not_started(call, common, StatusCode::FORBIDDEN, members, None))
+        }
+        Err(ApiError::Refused(Refusal::NeedsAcknowledgement { .. })) => {
+            let text = "The trial enables every feature for 30 days. Licensed features are disabled when it ends.";
+            let messages = object([("message", TRIAL.into()), ("license", list([""; 0])), ("security", list([text]))]);
+            let members = failure(false, "Operation failed: Needs acknowledgement.");
+            Ok(not_started(call, common, StatusCode::OK, members, Some(messages)))
+        }
+        Err(error) => Err(error),
+    }
+}

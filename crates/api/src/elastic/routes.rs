@@ -1,0 +1,68 @@
+//! The route table of this dialect. It drives parsing, rights and metrics, and `docs/dialects/elastic.md` documents it.
+
+use std::sync::LazyLock;
+
+use quartermaster_core::domain::account::user::Right;
+
+use super::{handlers, nodes};
+use crate::Needs;
+use crate::router::{Route, Router, async_route, sync_route};
+
+const READ: Needs = Needs::Right(Right::View);
+const WRITE: Needs = Needs::Right(Right::InstallLicenses);
+const PUT: &[&str] = &["acknowledge", "master_timeout", "timeout"];
+const TIMES: &[&str] = &["master_timeout", "timeout"];
+const TRIAL: &[&str] = &["acknowledge", "master_timeout", "timeout", "type"];
+
+const fn root(method: &'static str) -> Route {
+    sync_route(method, "/", READ, handlers::root).permission("cluster:monitor/main")
+}
+
+const fn put(method: &'static str) -> Route {
+    async_route(method, "/_license", WRITE, |call| Box::pin(handlers::put(call)))
+        .permission("cluster:admin/xpack/license/put")
+        .vendor_query(PUT)
+}
+
+const fn nodes_info(path: &'static str) -> Route {
+    sync_route("GET", path, READ, nodes::nodes)
+        .permission("cluster:monitor/nodes/info")
+        .vendor_query(&["flat_settings", "timeout"])
+}
+
+/// Every route.
+pub static ROUTES: [Route; 17] = [
+    root("GET"),
+    root("HEAD"),
+    sync_route("GET", "/_license", READ, handlers::get)
+        .permission("cluster:monitor/xpack/license/get")
+        .vendor_query(&["accept_enterprise", "local", "master_timeout"]),
+    put("PUT"),
+    put("POST"),
+    async_route("DELETE", "/_license", WRITE, |call| Box::pin(handlers::delete(call)))
+        .permission("cluster:admin/xpack/license/delete")
+        .vendor_query(TIMES),
+    sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
+        .permission("cluster:admin/xpack/license/basic_status"),
+    sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
+        .permission("cluster:admin/xpack/license/trial_status"),
+    async_route("POST", "/_license/start_basic", WRITE, |call| Box::pin(handlers::start_basic(call)))
+        .permission("cluster:admin/xpack/license/start_basic")
+        .vendor_query(PUT),
+    async_route("POST", "/_license/start_trial", WRITE, |call| Box::pin(handlers::start_trial(call)))
+        .permission("cluster:admin/xpack/license/start_trial")
+        .vendor_query(TRIAL),
+    sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").vendor_query(&[
+        "accept_enterprise",
+        "categories",
+        "master_timeout",
+    ]),
+    nodes_info("/_nodes"),
+    nodes_info("/_nodes/_all/http"),
+    nodes_info("/_nodes/http"),
+    nodes_info("/_nodes/{nodes}"),
+    nodes_info("/_nodes/{nodes}/{metrics}"),
+    nodes_info("/_nodes/{nodes}/info/{metrics}"),
+];
+
+pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 0));

@@ -1,0 +1,148 @@
+//! Errors in the format of Boom, the hapi server's error library: `{"statusCode", "error", "message"}`. All matches are
+//! exhaustive, so every new error must be handled here.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use hyper::StatusCode;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::signing::LicenseError;
+use quartermaster_presentation::refusal_messages;
+use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::Unavailable;
+use serde::Serialize;
+
+use crate::auth::AuthError;
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::request::Head;
+use crate::response::Response;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Boom {
+    status_code: u16,
+    error: &'static str,
+    message: String,
+}
+
+fn boom(status: StatusCode, message: impl Into<String>) -> Response {
+    // Boom's name for this status, where hyper's differs
+    let error = match status {
+        StatusCode::PAYLOAD_TOO_LARGE => "Request Entity Too Large",
+        StatusCode::REQUEST_TIMEOUT => "Request Time-out",
+        StatusCode::GATEWAY_TIMEOUT => "Gateway Time-out",
+        other => other.canonical_reason().unwrap_or("Unknown"),
+    };
+    Response::json(status, &Boom { status_code: status.as_u16(), error, message: message.into() })
+}
+
+/// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
+pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
+    let response = describe(api_error);
+    finish_error_response(head, api_error, response)
+}
+
+fn describe(api_error: &ApiError) -> Response {
+    match api_error {
+        ApiError::BadRequest(bad_request) => self::bad_request(bad_request),
+        ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
+        ApiError::Refused(refusal) => self::refused(refusal),
+        ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
+        ApiError::NotFound { what, name } => {
+            boom(StatusCode::NOT_FOUND, format!("No {what} found with ID {}.", truncate(name)))
+        }
+        ApiError::License(problem) => license(problem),
+        ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "the request timed out"),
+    }
+}
+
+/// An expired key, or one signed by an untrusted key, is reported as invalid. Other refusals have the status that they
+/// have in all dialects.
+fn refused(refusal: &Refusal) -> Response {
+    let texts = refusal_messages::refusal(refusal);
+    let invalid =
+        matches!(refusal, Refusal::LicenseExpired { .. } | Refusal::KeyDistrusted { .. } | Refusal::NoSuchKey { .. });
+    let status = if invalid { StatusCode::UNPROCESSABLE_ENTITY } else { texts.status };
+    boom(status, format!("{}; {}", texts.message, texts.hint))
+}
+
+fn bad_request(bad_request: &BadRequest) -> Response {
+    let bad = StatusCode::BAD_REQUEST;
+    match bad_request {
+        BadRequest::UnknownPath => boom(StatusCode::NOT_FOUND, "Not Found"),
+        // hapi also responds 404 when a path has no route for the method
+        BadRequest::WrongMethod { allow } => boom(StatusCode::NOT_FOUND, "Not Found").with("allow", allow),
+        BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
+        BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", truncate(what))),
+        BadRequest::BadHeader { name, what } => boom(bad, format!("Invalid request headers input: {name}: {what}")),
+        BadRequest::BadBody { what } => boom(bad, truncate(what)),
+        BadRequest::TooDeep { limit } => {
+            boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep"))
+        }
+        BadRequest::TooLarge { limit_bytes } => boom(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("Payload content length greater than maximum allowed: {limit_bytes}"),
+        )
+        .with("connection", "close"),
+        BadRequest::TooSlow => {
+            boom(StatusCode::REQUEST_TIMEOUT, "timed out reading the payload").with("connection", "close")
+        }
+        BadRequest::CutOff { what } => {
+            boom(bad, format!("the payload is incomplete: {}", truncate(what))).with("connection", "close")
+        }
+        BadRequest::Compressed => boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed payloads are not supported"),
+        BadRequest::WrongType { wants } => {
+            boom(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("Unsupported Media Type; send {wants}"))
+        }
+    }
+}
+
+fn challenged(message: &str) -> Response {
+    boom(StatusCode::UNAUTHORIZED, message).with("www-authenticate", "Bearer")
+}
+
+fn auth_error(auth_error: AuthError) -> Response {
+    match auth_error {
+        AuthError::Anonymous => challenged("Missing authentication"),
+        AuthError::Unreadable => challenged("Bad HTTP authentication header format"),
+        AuthError::Expired { at } => challenged(&token_expired(at)),
+        AuthError::Wrong => challenged("Invalid token, API key, or user name and password"),
+        AuthError::LockedOut { retry_after_s } => {
+            boom(StatusCode::TOO_MANY_REQUESTS, "too many failed logins for this user from this address")
+                .with("retry-after", &retry_after_s.to_string())
+        }
+        AuthError::Forbidden { needs } => boom(
+            StatusCode::FORBIDDEN,
+            format!("Insufficient permission: this request requires the `{}` right", needs.name()),
+        ),
+        AuthError::Busy => {
+            boom(StatusCode::SERVICE_UNAVAILABLE, "too many password checks are in progress").with("retry-after", "1")
+        }
+        AuthError::LicenseEnded => boom(
+            StatusCode::FORBIDDEN,
+            "the license has expired and access is blocked; ask an administrator to add a valid one",
+        ),
+    }
+}
+
+fn license(problem: &LicenseError) -> Response {
+    boom(StatusCode::UNPROCESSABLE_ENTITY, format!("Invalid license key: {problem}; {}", problem.hint()))
+}
+
+fn unavailable(unavailable: &Unavailable) -> Response {
+    let busy = || boom(StatusCode::SERVICE_UNAVAILABLE, unavailable.to_string()).with("retry-after", "1");
+    match unavailable {
+        Unavailable::NoLeader
+        | Unavailable::Busy
+        | Unavailable::Overloaded { .. }
+        | Unavailable::NotServing(_)
+        | Unavailable::TimeNotSet => busy(),
+        Unavailable::Unknown => boom(StatusCode::GATEWAY_TIMEOUT, unavailable.to_string()),
+        Unavailable::TooLarge { most, .. } => {
+            boom(StatusCode::PAYLOAD_TOO_LARGE, format!("Payload content length greater than maximum allowed: {most}"))
+        }
+        Unavailable::Membership(_)
+        | Unavailable::NeedsUpgrade(_)
+        | Unavailable::NoCertificate
+        | Unavailable::ClocksDisagree(_) => boom(StatusCode::CONFLICT, unavailable.to_string()),
+    }
+}

@@ -1,0 +1,85 @@
+//! License installation, shared by all dialects: parses and verifies a document, submits it and updates the metrics.
+
+use ::metrics::counter;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::{License, LicenseId};
+use quartermaster_core::domain::name::{Map, Name, hex};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::signing::{LicenseError, read_license};
+use quartermaster_replica::{Consistency, Reply, metrics};
+
+use super::Call;
+use super::error::ApiError;
+use super::submit::needs_upgrade;
+
+impl Call {
+    /// Reads a document and verifies it with the keys that the cluster trusts. If this node does not know the key, it
+    /// checks again with the newest state, because another node may have added the key a moment ago.
+    ///
+    /// # Errors
+    /// Fails if `text` is not a valid license for this site, or this node cannot get the latest state.
+    pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
+        let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
+        let license = match read(&self.view().state.licensing.keys) {
+            Err(LicenseError::UnknownKey { .. }) => {
+                let view = self.cx.replica.view(Consistency::Linearizable, self.head.deadline).await?;
+                read(&view.state.licensing.keys)?
+            }
+            other => other?,
+        };
+        if license.needs_rules_7() && !self.view().state.rules.has_extended_licenses() {
+            return Err(needs_upgrade("a license with `sites`, `issue` or more than 15 seat types").into());
+        }
+        if let Some(terms) = license.program() {
+            let site = self.cx.site();
+            if !site.is_some_and(|site| terms.sites.contains(&site)) {
+                return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex(&site)) }.into());
+            }
+        }
+        Ok(license)
+    }
+
+    /// Installs a document. The caller's idempotency key is bound to `body`; `dialect` is the label in metrics.
+    ///
+    /// # Errors
+    /// Fails if the license is invalid, the command is refused, or this node cannot serve it.
+    pub async fn install_license(
+        &mut self,
+        dialect: &'static str,
+        text: &str,
+        body: &[u8],
+    ) -> Result<(Reply, LicenseId), ApiError> {
+        self.submit_license(dialect, text, body, Command::InstallLicense).await
+    }
+
+    /// Like [`Call::install_license`], but submits the command that `command` makes of the verified license.
+    pub(super) async fn submit_license(
+        &mut self,
+        dialect: &'static str,
+        text: &str,
+        body: &[u8],
+        command: impl FnOnce(Box<License>) -> Command + Send,
+    ) -> Result<(Reply, LicenseId), ApiError> {
+        let result = match self.read_license(text).await {
+            Ok(license) => {
+                let id = license.id;
+                self.submit(command(Box::new(license)), body).await.map(|reply| (reply, id))
+            }
+            Err(error) => Err(error),
+        };
+        let outcome = match &result {
+            Ok(_) => "installed",
+            Err(ApiError::Refused(Refusal::LicenseExists { .. })) => "duplicate",
+            Err(ApiError::License(LicenseError::BadSignature { .. })) => "bad_signature",
+            Err(ApiError::License(LicenseError::OtherSite { .. })) => "refused",
+            Err(ApiError::License(_)) => "malformed",
+            Err(_) => "refused",
+        };
+        if !self.head.dry_run {
+            counter!(metrics::LICENSE_INSTALLS, "dialect" => dialect, "result" => outcome).increment(1);
+        }
+        result
+    }
+}

@@ -1,0 +1,87 @@
+//! Password checks and token creation, shared by all dialects that have a login.
+
+use quartermaster_core::domain::account::user::{Actor, Token, TokenKind, UserCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::fair_use;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::{Consistency, Reply, Unavailable};
+
+use super::error::ApiError;
+use super::request::Head;
+use super::{Context, idempotency_key, submit};
+use crate::auth::{AuthError, Caller, Credentials, token};
+
+/// A request for a token.
+pub struct TokenRequest {
+    /// The token's owner.
+    pub user: Name,
+    /// Whether this is a login token, an API token or another kind.
+    pub kind: TokenKind,
+    /// A description chosen by the owner.
+    pub label: Name,
+    /// The token's lifetime in milliseconds.
+    pub ttl_ms: u64,
+}
+
+/// Checks a password against this node's state, and again against the latest state if the password has changed since.
+/// Returns the caller and the lifetime of a login token in milliseconds.
+///
+/// # Errors
+/// Fails if the password is wrong, or this node cannot check it.
+pub async fn check_password(
+    cx: &Context,
+    head: &Head,
+    user: String,
+    password: String,
+) -> Result<(Caller, u64), ApiError> {
+    let here = cx.replica.view(Consistency::Stale, head.deadline).await?;
+    let version = |state: &State| state.accounts.users.get(user.as_str()).map(|user| user.password_version);
+    let known = version(&here.state);
+    let credentials = Credentials::Password { user: user.clone(), password };
+    let caller = match cx.access.authenticate(&credentials, &here.state, head.peer).await {
+        Err(AuthError::Wrong) => {
+            let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+            if version(&fresh.state) == known {
+                return Err(AuthError::Wrong.into());
+            }
+            cx.access.authenticate(&credentials, &fresh.state, head.peer).await?
+        }
+        other => other?,
+    };
+    fair_use::check_journal(&here.state, &caller.actor.user)?;
+    Ok((caller, here.state.settings.session_ms))
+}
+
+/// Creates a token. Only its hash is stored, so a retry cannot return the original token. Instead, `decide` rotates the
+/// token and the retry returns the new one.
+///
+/// # Errors
+/// Fails if the command is refused, or this node cannot serve it.
+pub async fn make_token(
+    cx: &Context,
+    head: &Head,
+    actor: Actor,
+    request: &TokenRequest,
+) -> Result<(String, Token), ApiError> {
+    let (token, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
+    let scope = format!("token {} {:?} {} {}", request.user, request.kind, request.label, request.ttl_ms);
+    let key = idempotency_key(head, scope.as_bytes())?;
+    let command = |hash| {
+        let (user, label) = (request.user.clone(), request.label.clone());
+        Command::User(UserCommand::CreateToken { user, hash, kind: request.kind, label, ttl_ms: request.ttl_ms })
+    };
+    let reply = submit(cx, head, &actor, key.as_ref(), &command(hash)).await?;
+    let made = made_token(&reply).filter(|made| made.hash == hash);
+    // A dry run stores nothing, so its token would not work.
+    let token = if head.dry_run { String::new() } else { token };
+    let made = made.ok_or_else(|| Unavailable::NotServing("cannot replace the original request's token".to_owned()))?;
+    Ok((token, made))
+}
+
+pub(super) fn made_token(reply: &Reply) -> Option<Token> {
+    let Outcome::Done(events) = &reply.outcome else { return None };
+    events.iter().find_map(|event| if let Event::TokenPut { token } = event { Some(token.clone()) } else { None })
+}

@@ -1,0 +1,151 @@
+//! As-of queries (`?at=`). The caller is authorized against the current state, and the handler gets the historical one.
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::View;
+use quartermaster_replica::as_of::{AsOfError, Query, Scope, When};
+use quartermaster_system::zone::Zone;
+use serde_json::json;
+
+use super::{errors, schema, times};
+use crate::auth::rights_of;
+use crate::error::{ApiError, BadRequest};
+use crate::pipeline::count_error;
+use crate::request::Head;
+use crate::response::Response;
+use crate::router::{Result, Route};
+use crate::{Call, Dialect as _};
+
+/// The query parameter.
+const AT: &str = "at";
+/// Tolerance for clock skew. A time that is at most this far in the future means now.
+const MAX_CLOCK_SKEW_MS: u64 = 5_000;
+/// Collections that do not depend on usage reports, so their history can be rebuilt without replaying any.
+const WITHOUT_USAGE: [&str; 11] = [
+    "keys",
+    "licenses",
+    "rights",
+    "roles",
+    "seats",
+    "sessions",
+    "settings",
+    "tokens",
+    "user-groups",
+    "users",
+    "whoami",
+];
+
+/// Returns true if the request is an as-of query.
+pub(super) fn is_requested(head: &Head) -> bool {
+    head.param(AT).is_some()
+}
+
+/// Returns true if a route accepts `at`. Backups and checksums need the current files, and signatures are never backdated.
+pub(super) fn is_supported(route: &Route) -> bool {
+    route.method == "GET"
+        && !matches!(route.docs.id, "getBackup" | "verifyChecksums" | "signPosition" | "trueUpReport" | "proveSession")
+}
+
+/// Runs the handler on the historical state. Errors also get the as-of headers, since an object may only have been
+/// missing at that time.
+pub(super) async fn respond(call: &mut Call) -> Result {
+    if !is_supported(call.route) {
+        return Err(bad("not supported for writes, backups or signed files"));
+    }
+    // A pool may have had other owners and slaves in the past, so owning it today is not enough.
+    if call.route.is_for_owners {
+        call.caller().must(Right::View)?;
+    }
+    let today = call.view();
+    let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;
+    let collection = call.head.path.get(2).map_or("", String::as_str);
+    let scope = if WITHOUT_USAGE.contains(&collection) { Scope::WithoutUsage } else { Scope::Everything };
+    let query = Query::new(&today.state, when, scope);
+    let age = today.age;
+    // Holding the current state would force the state machine to copy whatever it modifies.
+    call.view = None;
+    let then = match call.cx.replica.as_of(query).await {
+        Ok(then) => View { age, ..then },
+        Err(why) => return gone(why),
+    };
+    if let Some(caller) = call.caller.as_mut().filter(|_| collection == "whoami") {
+        // This route only displays the rights, so replacing them does not affect authorization.
+        caller.rights = rights_of(&then.state, &caller.actor.user);
+        caller.slave = then.state.accounts.users.get(&caller.actor.user).and_then(|user| user.slave.clone());
+    }
+    let seq = then.state.heads.seq;
+    let time = then.state.now;
+    call.view = Some(then);
+    let response = call.handle().await.unwrap_or_else(|error| {
+        count_error(super::Native::NAME, &error);
+        errors::response(&call.head, &error)
+    });
+    Ok(response.with("quartermaster-at-record", &seq.to_string()).with("quartermaster-at-time", &time.to_string()))
+}
+
+/// Returns true if a record is newer than the time of an as-of query.
+pub(super) fn is_later(call: &Call, seq: u64) -> bool {
+    is_requested(&call.head) && seq > call.view().state.heads.seq
+}
+
+fn gone(why: AsOfError) -> Result {
+    let (code, what, kept_from) = match why {
+        AsOfError::Forgotten { kept_from } if kept_from.seq == 1 => {
+            ("forgotten", "the cluster did not exist at that time".to_owned(), kept_from)
+        }
+        AsOfError::Forgotten { kept_from } => {
+            ("forgotten", "history for that time is no longer retained".to_owned(), kept_from)
+        }
+        AsOfError::Lost { last_saved, kept_from } => {
+            ("lost_by_restore", format!("the history after record {last_saved} was lost in a restore"), kept_from)
+        }
+        AsOfError::Unavailable(unavailable) => return Err(unavailable.into()),
+    };
+    let message = format!("{what}; history is available from record {} ({})", kept_from.seq, kept_from.time);
+    let numbers = json!({"kept_from": kept_from.seq, "kept_from_time": kept_from.time.to_string()});
+    let hint = "choose a later time, or read the journal's audit records, which are never deleted";
+    Ok(Response { status: StatusCode::GONE, ..errors::conflict(code, message, numbers, hint) })
+}
+
+fn bad(what: impl Into<String>) -> ApiError {
+    BadRequest::BadQuery { name: AT, what: what.into() }.into()
+}
+
+/// Parses a record number, a time or a date, none of which may be in the future.
+fn parse(text: &str, today: &State) -> Result<When> {
+    let (text, last, now) = (text.trim(), today.heads.seq, today.now);
+    if !text.is_empty() && text.bytes().all(|digit| digit.is_ascii_digit()) {
+        let seq = text.parse().ok().filter(|seq| (1..=last).contains(seq));
+        return seq.map(When::Record).ok_or_else(|| bad(format!("expected a record number between 1 and {last}")));
+    }
+    let (first, last) = times::span(text, &Zone::named(&today.settings.zone))
+        .ok_or_else(|| bad("expected a record number, a time such as 2026-11-30T23:59, or a date"))?;
+    if first > now.plus_ms(MAX_CLOCK_SKEW_MS) {
+        return Err(bad(format!("{first} is in the future; cluster time is {now}")));
+    }
+    Ok(When::Time(last.min(now)))
+}
+
+/// Returns the cluster with its historical members. The journal does not record their roles or health.
+pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
+    let members = then.nodes.by_id.iter().filter(|(_, node)| node.removed.is_none()).map(|(id, node)| schema::Member {
+        id: *id,
+        name: node.address.name.to_string(),
+        role: schema::MemberRole::Unknown,
+        peer: node.address.peer.to_string(),
+        api: node.address.api.to_string(),
+        ..schema::Member::default()
+    });
+    schema::Cluster {
+        leader: None,
+        quorum_lost_ms: None,
+        removed: false,
+        term: 0,
+        members: members.collect(),
+        clocks_ahead_ms: None,
+        must_set_time: false,
+        rejected_nodes: Vec::new(),
+        ..live
+    }
+}

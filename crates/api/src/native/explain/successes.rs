@@ -1,0 +1,224 @@
+//! Explains successful records: their subjects, the numbers that they changed, and the warnings of a closed day.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::engine::record::{Outcome, Record};
+use quartermaster_core::domain::event::{DayClosed, DayUse, Event, ReportCounted};
+use quartermaster_core::domain::job::JobEvent;
+use quartermaster_core::domain::license::warning;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::slave::ReportStatus;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::{pools, slaves};
+use quartermaster_types::quantity::at_least;
+use serde_json::json;
+
+use super::{Explanation, Fill as _, MAX_ROWS, Subject, Whose, rules, tables};
+use crate::native::journal_view::{pool_name, report_status};
+
+/// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
+pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {
+    let mut subjects = Vec::new();
+    for event in record.outcome.events().iter() {
+        if let Event::ReportCounted(report) = event {
+            count_report(explanation, report);
+        }
+        for subject in of_event(event) {
+            if !subjects.contains(&subject) {
+                subjects.push(subject);
+            }
+        }
+    }
+    subjects
+}
+
+/// Returns the subjects of an event.
+pub(super) fn of_event(event: &Event) -> Vec<Subject> {
+    let seats = |seat_type: &Name| Subject::Seats(seat_type.clone(), Whose::All);
+    match event {
+        Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } => vec![Subject::Keys, Subject::Licenses],
+        Event::LicenseInstalled { license } => {
+            let stacks = license.meters().map(|meter| Subject::Stack(meter.stack.clone()));
+            let all = stacks.chain(license.seat_grants().map(|grant| seats(&grant.seat_type)));
+            all.chain(license.account_grant().map(|_| Subject::Accounts)).chain([Subject::Licenses]).collect()
+        }
+        Event::LicenseRemoved { .. }
+        | Event::LicenseStarted { .. }
+        | Event::LicenseExpired { .. }
+        | Event::LicenseRevoked { .. } => vec![Subject::Licenses, Subject::Stacks, Subject::SeatTypes],
+        Event::WarningsReset { stack, .. } => vec![Subject::Stack(stack.clone())],
+        Event::GroupActivated { .. } => vec![Subject::Stacks],
+        Event::PoolCreated { name, stack, .. } => vec![Subject::Pool(name.clone()), Subject::Stack(stack.clone())],
+        Event::PoolEdited { name, .. } | Event::PoolOwnerSet { pool: name, .. } | Event::PoolDeleted { name } => {
+            vec![Subject::Pool(name.clone())]
+        }
+        Event::ReportCounted(report) => {
+            let stack = report.pool.map(|_| Subject::Stack(report.stack.clone()));
+            stack.into_iter().chain([Subject::Slave(report.slave.clone())]).collect()
+        }
+        Event::SlaveEdited { slave, .. } | Event::SlaveForgotten { slave } => vec![Subject::Slave(slave.clone())],
+        Event::UserPut { name, .. }
+        | Event::UserDeleted { name }
+        | Event::UserUnlocked { name }
+        | Event::LockedOut { user: name, .. } => vec![Subject::User(name.clone())],
+        Event::TokenPut { token } => vec![Subject::User(token.user.clone())],
+        Event::RolePut { name, .. } | Event::RoleDeleted { name } => vec![Subject::Role(name.clone())],
+        Event::UserGroupPut { .. } | Event::UserGroupMembers { .. } | Event::UserGroupDeleted { .. } => {
+            vec![Subject::UserGroups]
+        }
+        Event::TicketCreated { .. }
+        | Event::NodeJoined { .. }
+        | Event::NodeRemoved { .. }
+        | Event::ClusterRestored(_) => vec![Subject::Nodes],
+        Event::Seat(SeatEvent::Taken { session, .. }) => vec![Subject::Seat(session.id)],
+        Event::Seat(SeatEvent::Queued { entry }) => vec![Subject::Seat(entry.id)],
+        Event::Seat(SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. })
+        | Event::Job(JobEvent::Closing { session: id, .. }) => vec![Subject::Seat(*id)],
+        Event::Seat(SeatEvent::Ended { ids, .. }) => ids.iter().copied().map(Subject::Seat).collect(),
+        Event::Seat(
+            SeatEvent::Reserved { seat_type, .. }
+            | SeatEvent::RulesSet { seat_type, .. }
+            | SeatEvent::Bound { seat_type, .. }
+            | SeatEvent::Unbound { seat_type },
+        ) => {
+            vec![seats(seat_type)]
+        }
+        Event::Job(JobEvent::Asked { job }) => vec![Subject::Jobs(job.seat_type.clone())],
+        _other => Vec::new(),
+    }
+}
+
+fn count_report(explanation: &mut Explanation, report: &ReportCounted) {
+    let (status, ..) = report_status(&report.status);
+    *explanation.numbers.entry(format!("reports_{status}")).or_default() += 1;
+    let counted = explanation.numbers.entry("counted_bytes".to_owned()).or_default();
+    *counted = counted.saturating_add(report.bytes);
+    if let ReportStatus::Refused(refusal) = &report.status {
+        let condition = rules::of_report(refusal);
+        if !explanation.would_pass_if.contains(&condition) {
+            explanation.would_pass_if.push(condition);
+        }
+    }
+}
+
+/// Adds what the state after the record no longer shows.
+pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &State, after: &State) {
+    let Outcome::Done(events) = &record.outcome else { return };
+    warnings(explanation, record, before);
+    for event in events {
+        if let Event::PoolEdited { name, .. } | Event::PoolDeleted { name } = event {
+            moved_slaves(explanation, name, [before, after]);
+        }
+        match (event, events.len()) {
+            (Event::DayClosed(closed), _) => closed_day(explanation, closed, before, after),
+            (Event::Seat(SeatEvent::Ended { ids, .. }), _) => {
+                explanation.table("ended", ids.iter().filter_map(|id| before.seats.sessions.get(id)), tables::holder);
+            }
+            (Event::Seat(SeatEvent::Taken { session, .. }), 1) => {
+                explanation.number("count", after.seats.types.get(&session.seat_type).map_or(0, |kind| kind.count));
+                explanation.number("held", after.seats.tally(&session.seat_type).held);
+                explanation.number("waited_ms", session.waited_ms);
+            }
+            (Event::PoolCreated { name, .. } | Event::PoolEdited { name, .. } | Event::PoolDeleted { name }, 1) => {
+                for (number, state) in [("previous_quota_bytes", before), ("quota_bytes", after)] {
+                    let quota = pools::pool(state, name).map(|pool| (number.to_owned(), pool.effective_quota_bytes));
+                    explanation.numbers.extend(quota);
+                }
+            }
+            (Event::LicenseRemoved { license }, _) => {
+                explanation
+                    .table("removed", before.licensing.licenses.get(license), |one| tables::license(one, before));
+            }
+            (Event::LockedOut { .. }, _) => {
+                explanation.number("lockout_failures", before.settings.lockout_failures.into());
+                explanation.number("lockout_ms", before.settings.lockout_ms);
+            }
+            _other => {}
+        }
+    }
+}
+
+/// The slaves that a pool names in only one of two states.
+fn moved_slaves(explanation: &mut Explanation, pool: &Name, states: [&State; 2]) {
+    let [before, after] = states.map(|state| {
+        state.pools.by_name.get(pool).map(|pool| pool.members.written().into_iter().collect()).unwrap_or_default()
+    });
+    let mut list = |table, these: &BTreeSet<String>, others| {
+        let row = |slave: &String| json!({"slave": slave, "label": slaves::label(states[1], slave), "pool": pool});
+        explanation.table(table, these.difference(others), row);
+    };
+    list("added_slaves", &after, &before);
+    list("removed_slaves", &before, &after);
+}
+
+/// The day that a record closes.
+pub(super) fn day_of(record: &Record) -> Option<&DayClosed> {
+    let Outcome::Done(events) = &record.outcome else { return None };
+    events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&**closed) } else { None })
+}
+
+/// If the record closes a day, adds its totals and what would have avoided each warning. `names` only supplies pool names.
+pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &State) {
+    let Some(DayClosed { totals, .. }) = day_of(record) else { return };
+    explanation.number("used_bytes", totals.bytes);
+    explanation.number("unpooled_bytes", totals.unpooled_bytes);
+    explanation.number("reports", totals.reports);
+    explanation.number("pools_over", totals.pools.values().filter(|used| used.is_over()).count() as u64);
+    explanation.number("stacks_over", totals.stacks.values().filter(|used| used.is_over()).count() as u64);
+    let stacks = totals.stacks.iter().map(|(stack, used)| (format!("stack {stack}"), used));
+    let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
+    for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
+        let (over, all) = (at_least(over_bytes(used)), at_least(used.used_bytes));
+        explanation.would_pass_if.push(format!("if {what} had used {over} less, or if its quota had been {all}."));
+    }
+}
+
+/// The day's pools and stacks, the licenses behind them, and the slaves of those that were over.
+fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State, after: &State) {
+    let totals = &closed.totals;
+    let stack_of = |uid: &PoolUid| before.pools.histories.get(uid).map(|pool| &pool.stack);
+    let mut pools: Vec<_> = totals.pools.iter().collect();
+    pools.sort_by_key(|(_, used)| Reverse((over_bytes(used), used.used_bytes)));
+    explanation.table("pools", pools, |(uid, used)| {
+        json!({
+            "pool": name_of(before, *uid), "stack": stack_of(uid), "used_bytes": used.used_bytes,
+            "quota_bytes": used.quota_bytes, "over_bytes": over_bytes(used),
+            "warnings": warning::pool_days(after, *uid).len(), "in_violation": after.pools.violating.contains_key(uid),
+        })
+    });
+    explanation.table("stacks", &totals.stacks, |(name, used)| {
+        let stack = before.licensing.stacks.get(name);
+        json!({
+            "stack": name, "used_bytes": used.used_bytes, "quota_bytes": used.quota_bytes,
+            "over_bytes": over_bytes(used), "max_violations": stack.map(|stack| stack.max_violations),
+            "window_days": stack.map(|stack| stack.window_days),
+        })
+    });
+    let licenses = before.licensing.licenses.values();
+    let licenses = licenses.filter(|license| license.meters().any(|meter| totals.stacks.contains_key(&meter.stack)));
+    explanation.table("licenses", licenses, |license| tables::license(license, before));
+
+    let is_over = |uid: &PoolUid| {
+        let stack = stack_of(uid).and_then(|stack| totals.stacks.get(stack));
+        totals.pools.get(uid).into_iter().chain(stack).any(|used| used.is_over())
+    };
+    let mut slaves = Vec::new();
+    for slave in before.slaves.values().filter(|slave| slave.used.day == closed.day) {
+        slaves.extend(slave.by_pool.iter().filter_map(|(pool, bytes)| Some((slave, pool.filter(is_over)?, *bytes))));
+    }
+    slaves.sort_by_key(|(.., bytes)| Reverse(*bytes));
+    explanation.table("slaves", slaves, |(slave, pool, bytes)| {
+        json!({"slave": slave.id, "label": slave.label, "pool": name_of(before, pool), "used_bytes": bytes})
+    });
+}
+
+const fn over_bytes(used: &DayUse) -> u64 {
+    used.used_bytes.saturating_sub(used.quota_bytes)
+}
+
+fn name_of(state: &State, pool: PoolUid) -> String {
+    pool_name(state, pool).map_or_else(|| format!("#{pool}"), ToString::to_string)
+}

@@ -1,0 +1,246 @@
+//! Builds the tables of an explanation: the rows of a historical state that concern a record's subjects.
+
+use std::sync::Arc;
+
+use quartermaster_core::domain::account::license::takes_seat;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::in_force::feature_of;
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::seat::Session;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::pools;
+use serde_json::{Value, json};
+
+use super::{Explanation, Fill as _, Subject, Whose};
+use crate::native::handlers::license::standing;
+use crate::native::journal_view::pool_name;
+
+/// Maximum number of names in one cell.
+const MAX_NAMES: usize = 20;
+
+/// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have ended them.
+pub(super) fn resolve(mut subjects: Vec<Subject>, before: &State, after: &State) -> Vec<Subject> {
+    let wider = |subject: &Subject, state: &State| match subject {
+        Subject::Seat(id) => {
+            let held = state.seats.sessions.get(id).map(|session| &session.seat_type);
+            let seat_type = held.or_else(|| state.seats.queue_entries.get(id).map(|entry| &entry.seat_type))?;
+            Some(Subject::Seats(seat_type.clone(), Whose::All))
+        }
+        Subject::Pool(name) => state.pools.by_name.get(name).map(|pool| Subject::Stack(pool.stack.clone())),
+        _other => None,
+    };
+    for subject in subjects.clone() {
+        let unknown_pool = matches!(subject, Subject::Pool(_)).then_some(Subject::Stacks);
+        let wider = wider(&subject, after).or_else(|| wider(&subject, before)).or(unknown_pool);
+        subjects.extend(wider.filter(|wider| !subjects.contains(wider)));
+    }
+    subjects
+}
+
+/// Adds all tables that have rows about the subjects.
+pub(super) fn add(explanation: &mut Explanation, subjects: &[Subject], state: &State) {
+    let about = About(subjects);
+    seats(explanation, about, state);
+    volumes(explanation, about, state);
+    accounts(explanation, about, state);
+    let licenses = state.licensing.licenses.values().filter(|license| about.license(license));
+    explanation.table("licenses", licenses, |one| license(one, state));
+    explanation.table(
+        "keys",
+        state.licensing.keys.values().filter(|_| about.has(&Subject::Keys)),
+        |key| json!({"key": key.id, "label": key.label, "distrusted": key.distrusted.map(|at| at.to_string())}),
+    );
+    explanation.table(
+        "nodes",
+        state.nodes.by_id.iter().filter(|_| about.has(&Subject::Nodes)),
+        |(id, node)| json!({"node": id, "name": node.address.name, "removed": node.removed.map(|at| at.to_string())}),
+    );
+}
+
+/// Tests whether an object concerns one of the subjects.
+#[derive(Clone, Copy)]
+pub(super) struct About<'a>(pub &'a [Subject]);
+
+impl About<'_> {
+    pub(super) fn has(self, subject: &Subject) -> bool {
+        self.0.contains(subject)
+    }
+
+    pub(super) fn stack(self, stack: &Name) -> bool {
+        self.has(&Subject::Stacks) || self.has(&Subject::Stack(stack.clone()))
+    }
+
+    pub(super) fn seat_type(self, seat_type: &Name) -> bool {
+        self.0.iter().any(|subject| match subject {
+            Subject::Seats(name, _) | Subject::Jobs(name) => name == seat_type,
+            other => *other == Subject::SeatTypes,
+        })
+    }
+
+    pub(super) fn license(self, license: &License) -> bool {
+        self.has(&Subject::Licenses)
+            || license.meters().any(|meter| self.stack(&meter.stack))
+            || license.seat_grants().any(|grant| self.seat_type(&grant.seat_type))
+            || (license.account_grant().is_some() && self.has(&Subject::Accounts))
+    }
+
+    /// Returns a predicate on the type, user, address and borrowed flag of a seat or queue entry.
+    fn seat_filter(self) -> impl Fn(&Name, &Name, &Name, bool) -> bool {
+        let types: Vec<_> = self
+            .0
+            .iter()
+            .filter_map(|one| if let Subject::Seats(name, whose) = one { Some((name, whose)) } else { None })
+            .collect();
+        move |seat_type, user, address, borrowed| {
+            types.iter().filter(|(name, _)| *name == seat_type).any(|(_, whose)| match whose {
+                Whose::All => true,
+                Whose::User(name) => name == user,
+                Whose::Address(name) => name == address || address.strip_prefix("::ffff:") == Some(name),
+                Whose::Borrowers => borrowed,
+            })
+        }
+    }
+
+    /// Returns the relevant sessions, oldest first.
+    pub(super) fn holders(self, state: &State) -> impl Iterator<Item = &Arc<Session>> {
+        let matches = self.seat_filter();
+        state.seats.sessions.values().filter(move |one| matches(&one.seat_type, &one.user, &one.address, one.borrowed))
+    }
+}
+
+pub(super) fn holder(session: &Arc<Session>) -> Value {
+    json!({
+        "seat": session.id, "type": session.seat_type, "user": session.user, "address": session.address,
+        "client": session.client, "workers": session.workers, "since": session.since.to_string(),
+        "until": session.ends.unless_never(), "borrowed": session.borrowed,
+    })
+}
+
+pub(super) fn license(license: &License, state: &State) -> Value {
+    let volumes =
+        license.meters().map(|meter| format!("{} a day for {}", super::volume(meter.quota_bytes), meter.stack));
+    let seats = license.seat_grants().map(|grant| format!("{} of {}", grant.count, grant.seat_type));
+    let accounts = license.account_grant().map(|grant| format!("{} accounts", grant.seats + grant.soft_seats));
+    let levels = license.levels().filter_map(|level| Some(format!("{} {}", level.limit?, level.level)));
+    json!({
+        "license": hex(&license.id), "label": license.label, "state": standing(license.status(state, state.now)),
+        "gives": list(volumes.chain(seats).chain(accounts).chain(levels)), "expires": license.expires.unless_never(),
+    })
+}
+
+fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
+    let seats = &*state.seats;
+    explanation.table("seat_types", seats.types.values().filter(|kind| about.seat_type(&kind.name)), |kind| {
+        let (tally, rules) = (seats.tally(&kind.name), seats.rules_of(&kind.name));
+        json!({
+            "type": kind.name, "count": kind.count, "held": tally.held, "waiting": tally.waiting,
+            "workers": kind.workers, "workers_held": tally.workers, "deny": list(&rules.deny),
+            "allow": rules.allow.as_ref().map_or_else(|| "everybody".to_owned(), list),
+        })
+    });
+    let bound = seats.bindings.types.iter().filter(|(seat_type, _)| about.seat_type(seat_type));
+    explanation.table("bindings", bound, |(seat_type, bound)| {
+        json!({
+            "type": seat_type, "source": bound.binding.source, "feature": bound.binding.feature,
+            "outside": bound.count.map(|count| count.outside), "spare": bound.binding.spare,
+        })
+    });
+    // The record's own seat comes first, so that truncation cannot drop it.
+    let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
+    let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
+    explanation.table("holders", own.into_iter().chain(others), holder);
+    let matches = about.seat_filter();
+    let queue = seats.queue.iter().filter_map(|(.., id)| seats.queue_entries.get(id));
+    explanation.table(
+        "queue",
+        queue.filter(|one| matches(&one.seat_type, &one.user, &one.address, false)),
+        |entry| json!({"seat": entry.id, "type": entry.seat_type, "user": entry.user, "since": entry.since.to_string()}),
+    );
+    let reservations = seats.reservations.iter().filter(|((seat_type, _), _)| about.seat_type(seat_type));
+    explanation.table("reservations", reservations, |((seat_type, owner), reserved)| {
+        json!({"type": seat_type, "for": owner.to_string(), "seats": reserved.seats, "used": reserved.used})
+    });
+    let jobs = state.jobs.jobs.values().filter(|job| job.is_open() && about.has(&Subject::Jobs(job.seat_type.clone())));
+    explanation.table("jobs", jobs, |job| {
+        let since = job.asked.to_string();
+        json!({"seat": job.session, "user": job.user, "label": job.label, "read_bytes": job.bytes, "since": since})
+    });
+}
+
+fn volumes(explanation: &mut Explanation, about: About<'_>, state: &State) {
+    if !about.0.iter().any(Subject::shows_usage) {
+        return;
+    }
+    let today = state.calendar.today;
+    explanation.table("stacks", state.licensing.stacks.values().filter(|stack| about.stack(&stack.id)), |stack| {
+        let used = stack.used.on(today);
+        json!({"stack": stack.id, "group": stack.group, "quota_bytes": stack.quota_bytes, "used_bytes": used})
+    });
+    let mut pools: Vec<_> = pools::pools(state).filter(|view| about.stack(&view.pool.stack)).collect();
+    pools.sort_by_cached_key(|view| {
+        std::cmp::Reverse((about.has(&Subject::Pool(view.pool.name.clone())), view.effective_quota_bytes))
+    });
+    explanation.table("pools", pools, |view| {
+        json!({
+            "pool": view.pool.name, "stack": view.pool.stack, "quota_bytes": view.effective_quota_bytes,
+            "max": view.quota_bytes.is_none(), "used_bytes": view.used_bytes, "warnings": view.days_over.len(),
+        })
+    });
+    let slaves =
+        about.0.iter().filter_map(|one| if let Subject::Slave(id) = one { state.slaves.get(id) } else { None });
+    explanation.table("slaves", slaves, |slave| {
+        let pool = slave.pool.and_then(|pool| pool_name(state, pool));
+        json!({"slave": slave.id, "label": slave.label, "pool": pool, "used_bytes": slave.used.on(today)})
+    });
+    if let Some(Subject::Gauge(gauge)) = about.0.first() {
+        let slaves = state.usage.slaves_with_gauges.iter().filter_map(|id| state.slaves.get(id));
+        let levels = slaves.flat_map(|slave| slave.levels.iter().map(move |level| (slave, level)));
+        // A limit may be for the sum of several gauges.
+        let levels = levels.filter(|(_, level)| feature_of(&level.name).is_none_or(|feature| feature == &**gauge));
+        explanation.table("gauges", levels, |(slave, level)| {
+            let reported = slave.last_report.to_string();
+            json!({"slave": slave.id, "gauge": level.name, "value": level.value, "last_report": reported})
+        });
+    }
+}
+
+fn accounts(explanation: &mut Explanation, about: About<'_>, state: &State) {
+    let accounts = &state.accounts;
+    let is_named = |role: &Name| about.has(&Subject::Role(role.clone()));
+    let users = accounts.users.iter().filter(|(name, user)| {
+        about.has(&Subject::User((*name).clone()))
+            || user.roles.iter().any(is_named)
+            || (about.has(&Subject::Accounts) && takes_seat(state, name, user))
+    });
+    explanation.table("users", users, |(name, user)| {
+        json!({
+            "user": name, "roles": list(&user.roles), "groups": list(accounts.user_groups.of_user(name)),
+            "disabled": user.disabled, "created": user.created.to_string(),
+        })
+    });
+    let roles = accounts.roles.iter().filter(|(name, role)| {
+        about.has(&Subject::Roles) || is_named(name) || role.rights.iter().any(|one| about.has(&Subject::Right(*one)))
+    });
+    explanation.table(
+        "roles",
+        roles,
+        |(name, role)| json!({"role": name, "rights": list(role.rights.iter().map(|right| right.name()))}),
+    );
+    let groups = accounts.user_groups.by_name().iter();
+    let groups = groups.filter(|(_, group)| about.has(&Subject::UserGroups) || group.roles.iter().any(is_named));
+    explanation.table(
+        "user_groups",
+        groups,
+        |(name, group)| json!({"group": name, "roles": list(&group.roles), "members": group.members.len()}),
+    );
+}
+
+/// Joins names for one cell.
+fn list<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
+    let mut names = names.into_iter();
+    let first = names.by_ref().take(MAX_NAMES).map(|name| name.to_string()).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}

@@ -1,0 +1,369 @@
+//! Handlers for logins, users, roles and tokens.
+
+pub(crate) mod oidc;
+pub(super) mod token_attention;
+pub(crate) mod user_group;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
+use quartermaster_core::domain::account::user::{
+    Credential, NO_PASSWORD, Right, Role, Token, TokenKind, User, UserCommand,
+};
+use quartermaster_core::domain::account::{license, token_use};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::pool::owner;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::rules::Principal;
+use quartermaster_core::domain::slave::pattern;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::seats;
+use quartermaster_presentation::convert::name_list;
+use quartermaster_replica::Consistency;
+
+use super::list::{self, Rows};
+use super::usage::with_cluster;
+use super::{Call, Result, bad_body, done, missing};
+use crate::auth::password;
+use crate::condition::etag;
+use crate::login;
+use crate::login::TokenRequest;
+use crate::native::journal_view::{self, credential, token_kind};
+use crate::native::schema;
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// The default lifetime of an API token: one year.
+const DEFAULT_TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
+
+/// Maximum number of lockouts shown for one user. An attacker can cause one for each address.
+const MAX_LOCK_OUTS: usize = 100;
+
+pub(in crate::native) fn list_users(call: &Call) -> Result {
+    let search = list::search(call);
+    let total = search.is_empty().then(|| call.view().state.accounts.users.len());
+    list::response(call, total, move |view, after, limit| {
+        let users = view.state.accounts.users.range::<_, str>(list_after(after));
+        Rows::collect(
+            users.map(|(name, user)| (name, search.is_in(name).then(|| self::user(&view.state, name, user)))),
+            limit,
+        )
+    })
+}
+
+pub(in crate::native) fn get_user(call: &Call) -> Result {
+    must_be_or(call, call.path_param(0), Right::ManageUsers)?;
+    let (state, name) = (&call.view().state, call.path_param(0));
+    let mut user = user(state, name, state.accounts.users.get(name).ok_or_else(|| missing("user", name))?);
+    if call.caller().may(Right::ManageUsers) {
+        let mentions = seats::mentions(state, &Principal::User(name.into()));
+        user.named_in = mentions.into_iter().map(|(seat_type, kind)| format!("{seat_type}: {kind}")).collect();
+    } else {
+        // Unrelated jobs may share a user, and need not learn about each other.
+        user.trust.clear();
+        user.broad_trust.clear();
+        user.intended_trust.clear();
+    }
+    Ok(Response::ok(&user).with_etag(user.etag.as_ref()))
+}
+
+pub(in crate::native) async fn delete_user(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let command = UserCommand::DeleteUser { name: call.path_param(0).into() };
+    call.submit(Command::User(command), b"").await.map(|_| done())
+}
+
+pub(in crate::native) fn list_roles(call: &Call) -> Result {
+    list::response(call, Some(call.view().state.accounts.roles.len()), |view, after, limit| {
+        let roles = view.state.accounts.roles.range::<_, str>(list_after(after));
+        Rows::collect(roles.map(|(name, role)| (name, Some(self::role(&view.state, name, role)))), limit)
+    })
+}
+
+pub(in crate::native) fn get_role(call: &Call) -> Result {
+    one_role(&call.view().state, call.path_param(0))
+}
+
+pub(in crate::native) async fn delete_role(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let command = UserCommand::DeleteRole { name: call.path_param(0).into() };
+    call.submit(Command::User(command), b"").await.map(|_| done())
+}
+
+pub(in crate::native) async fn delete_token(call: &mut Call) -> Result {
+    let id = call.number()?;
+    call.no_body().await?;
+    call.submit(Command::User(UserCommand::RevokeToken { id }), b"").await.map(|_| done())
+}
+
+/// The range of keys after a cursor.
+pub(super) fn list_after(after: Option<&str>) -> (std::ops::Bound<&str>, std::ops::Bound<&str>) {
+    let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
+    (begin, std::ops::Bound::Unbounded)
+}
+
+pub(super) fn must_be_or(call: &Call, name: &str, right: Right) -> Result<()> {
+    if &*call.caller().actor.user == name { Ok(()) } else { call.caller().must(right).map_err(Into::into) }
+}
+
+pub(in crate::native) async fn login(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, call.cx.limits.login_bytes).await?;
+    let request: schema::LoginRequest = schema::read(&body)?;
+    let (caller, most) = login::check_password(&call.cx, &call.head, request.username, request.password.0).await?;
+    let token_request = TokenRequest {
+        user: caller.actor.user.clone(),
+        kind: TokenKind::Session,
+        label: request.label.into(),
+        ttl_ms: request.ttl_ms.map_or(most, |ttl_ms| ttl_ms.min(most)),
+    };
+    let (token, made) = login::make_token(&call.cx, &call.head, caller.actor, &token_request).await?;
+    logged_in(call, token, &made).await
+}
+
+pub(super) async fn logged_in(call: &Call, token: String, made: &Token) -> Result {
+    let expires = made.expires.unless_never();
+    let here = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    let notices = login_notices(&here.state);
+    let reply = schema::LoginAnswer { token, token_id: made.id, username: made.user.to_string(), expires, notices };
+    Ok(Response::ok(&reply).with("cache-control", "no-store"))
+}
+
+/// Returns the license notices to show at login.
+fn login_notices(state: &State) -> Vec<String> {
+    license::notices(state).iter().map(ToString::to_string).collect()
+}
+
+pub(in crate::native) async fn logout(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let Credential::Token { id, .. } = call.caller().actor.credential else {
+        return Err(bad_body("logging out requires a token, but this request used a password"));
+    };
+    call.submit(Command::User(UserCommand::RevokeToken { id }), b"").await.map(|_| done())
+}
+
+pub(in crate::native) fn who_am_i(call: &Call) -> Result {
+    let caller = call.caller();
+    let (credential, token_id) = credential(&caller.actor.credential);
+    let roles =
+        call.view().state.accounts.users.get(&caller.actor.user).map(|user| name_list(&user.roles)).unwrap_or_default();
+    let response = Response::ok(&schema::Identity {
+        username: caller.actor.user.to_string(),
+        credential,
+        token_id,
+        roles,
+        groups: groups_of(&call.view().state, &caller.actor.user),
+        rights: caller.rights.iter().map(|right| right.name().into()).collect(),
+        slave: caller.slave.as_deref().map(pattern::written),
+        source: call.view().state.accounts.sources.get(&caller.actor.user).map(ToString::to_string),
+        pools: owner::owned_by(&call.view().state, &caller.actor.user).map(ToString::to_string).collect(),
+        provider: call.view().state.accounts.oidc.person(&caller.actor.user).map(|person| person.provider.to_string()),
+        notices: login_notices(&call.view().state),
+    });
+    Ok(with_cluster(response, &call.head, &call.view().state))
+}
+
+pub(in crate::native) fn user(state: &State, name: &str, user: &User) -> schema::User {
+    schema::User {
+        name: name.to_owned(),
+        roles: name_list(&user.roles),
+        groups: groups_of(state, name),
+        disabled: user.disabled,
+        slave: user.slave.as_deref().map(pattern::written),
+        literal_slave: user.slave.as_deref().is_some_and(pattern::is_literal),
+        source: state.accounts.sources.get(name).map(ToString::to_string),
+        trust: state.accounts.oidc.rules_of(name).iter().map(journal_view::oidc::rule).collect(),
+        broad_trust: state.accounts.oidc.unintended_of(name).map(journal_view::oidc::rule).collect(),
+        intended_trust: state.accounts.oidc.intended_of(name).iter().map(journal_view::oidc::rule).collect(),
+        vouched: state.accounts.oidc.vouched_at(name).map(Into::into),
+        named_in: Vec::new(),
+        person: state.accounts.oidc.person(name).map(journal_view::oidc::identity),
+        created: user.created.into(),
+        lock_outs: lock_outs(state, name),
+        etag: etag(state, Object::User(name)),
+    }
+}
+
+/// Returns the addresses from which a user is locked out.
+fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
+    let name = name.into();
+    let locks = state.accounts.locks.of_user(&name, state.now).take(MAX_LOCK_OUTS);
+    let locks = locks.map(|lock| schema::LockOut {
+        address: lock.address.to_string(),
+        since: lock.since.map(Into::into),
+        until: lock.until.into(),
+    });
+    locks.collect()
+}
+
+/// The groups that a user belongs to.
+pub(super) fn groups_of(state: &State, name: &str) -> Vec<String> {
+    state.accounts.user_groups.of_user(name).map(ToString::to_string).collect()
+}
+
+pub(super) fn one_user(state: &State, name: &str, status: StatusCode) -> Result {
+    let user = state.accounts.users.get(name).ok_or_else(|| missing("user", name))?;
+    let user = self::user(state, name, user);
+    Ok(Response::json(status, &user).with_etag(user.etag.as_ref()))
+}
+
+pub(super) fn names(texts: Vec<String>) -> Set<Name> {
+    texts.into_iter().map(Name::from).collect()
+}
+
+fn check_password(password: &str) -> Result<()> {
+    quartermaster_presentation::credentials::check_password(password).map_err(|error| bad_body(error.to_string()))
+}
+
+/// Returns the requested change to a user's source scope. Older rules have no such scope, so removing one is a no-op.
+fn source_scope(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
+    match source {
+        _ if call.view().state.rules.binds_users_to_sources() => Ok(source.map(|source| source.map(Name::from))),
+        Some(Some(_)) => Err(needs_upgrade("binding a user to a source").into()),
+        Some(None) | None => Ok(None),
+    }
+}
+
+pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
+    let (request, _) = call.json::<schema::NewUser>().await?;
+    check_password(&request.password.0)?;
+    let source = source_scope(call, request.source.map(Some))?.flatten();
+    let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
+    let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
+    let has_none = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
+        && call.view().state.rules.guards_accounts();
+    let password = if has_none { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
+    let name = request.name.trim().to_owned();
+    let (user, roles, slave) = (Name::from(&name), names(request.roles), request.slave.map(Name::from));
+    let command = match source {
+        Some(source) => UserCommand::CreateBoundUser { name: user, password, roles, slave, source },
+        None => UserCommand::CreateUser { name: user, password, roles, slave },
+    };
+    let reply = call.submit(Command::User(command), scope.as_bytes()).await?;
+    one_user(&reply.view.state, &name, StatusCode::CREATED)
+}
+
+pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    let (request, body) = call.json::<schema::UserChanges>().await?;
+    let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
+    let slave = request.slave.map(|slave| slave.map(Name::from));
+    let command = match source_scope(call, request.source)? {
+        Some(source) => UserCommand::EditBoundUser { name: user, roles, disabled, slave, source },
+        None => UserCommand::EditUser { name: user, roles, disabled, slave },
+    };
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_user(&reply.view.state, &name, StatusCode::OK)
+}
+
+pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    must_be_or(call, &name, Right::ManageUsers)?;
+    let (request, _) = call.json::<schema::NewPassword>().await?;
+    check_password(&request.password.0)?;
+    let password = call.cx.access.hash(request.password.0).await?;
+    let command = UserCommand::ChangePassword { name: name.into(), password };
+    call.submit(Command::User(command), b"password").await.map(|_| done())
+}
+
+pub(in crate::native) async fn unlock_user(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    call.no_body().await?;
+    if !call.view().state.rules.can_unlock_users() {
+        return Err(needs_upgrade("lifting a lockout").into());
+    }
+    let command = UserCommand::UnlockUser { name: name.as_str().into() };
+    let reply = call.submit(Command::User(command), b"").await?;
+    one_user(&reply.view.state, &name, StatusCode::OK)
+}
+
+fn role(state: &State, name: &str, role: &Role) -> schema::Role {
+    schema::Role {
+        name: name.to_owned(),
+        rights: role.rights.iter().map(|right| right.name().into()).collect(),
+        builtin: role.builtin,
+        etag: etag(state, Object::Role(name)),
+    }
+}
+
+fn one_role(state: &State, name: &str) -> Result {
+    let role = state.accounts.roles.get(name).ok_or_else(|| missing("role", name))?;
+    let role = self::role(state, name, role);
+    Ok(Response::ok(&role).with_etag(role.etag.as_ref()))
+}
+
+pub(in crate::native) async fn put_role(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    let (request, body) = call.json::<schema::RoleRights>().await?;
+    let rights = request.rights.iter().map(|name| {
+        let right = Right::ALL.into_iter().find(|right| right.name() == name);
+        right.ok_or_else(|| {
+            bad_body(format!("unknown right: {}", quartermaster_presentation::refusal_messages::truncate(name)))
+        })
+    });
+    let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights.collect::<Result<_>>()? };
+    let reply = call.submit(Command::User(command), &body).await?;
+    one_role(&reply.view.state, &name)
+}
+
+fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
+    schema::Token {
+        id: token.id,
+        user: token.user.to_string(),
+        kind: token_kind(token.kind),
+        label: token.label.to_string(),
+        created: token.created.into(),
+        expires: token.expires.unless_never(),
+        restricted: token.kind.is_restricted(),
+        last_used: last_used.map(Into::into),
+    }
+}
+
+pub(in crate::native) fn list_tokens(call: &Call) -> Result {
+    let all = call.caller().may(Right::ManageUsers);
+    let owner = match call.head.param("user") {
+        Some(user) => {
+            must_be_or(call, user, Right::ManageUsers)?;
+            Some(Name::from(user))
+        }
+        None => (!all).then(|| call.caller().actor.user.clone()),
+    };
+    let search = list::search(call);
+    let total = (owner.is_none() && search.is_empty()).then(|| call.view().state.accounts.tokens.len());
+    list::response(call, total, move |view, after, limit| {
+        let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
+        let tokens = view.state.accounts.tokens.by_id().range(after..);
+        let visible = |found: &Token| {
+            let is_owners = owner.as_ref().is_none_or(|user| *user == found.user);
+            (is_owners && (search.is_in(&found.label) || search.is_in(&found.user)))
+                .then(|| token(found, token_use::last_used(&view.state, found)))
+        };
+        Rows::collect(tokens.map(|(id, token)| (*id, visible(token))), limit)
+    })
+}
+
+pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
+    let (request, _) = call.json::<schema::NewToken>().await?;
+    let actor = call.caller().actor.clone();
+    let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
+    must_be_or(call, &user, Right::ManageUsers)?;
+    let person = call.view().state.accounts.oidc.person(&user);
+    let is_person = person.is_some();
+    let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);
+    let personal_ttl_ms = max_days.map_or(MAX_PERSONAL_TOKEN_MS, |days| days * 24 * 3_600_000);
+    if let Some(days) = max_days.filter(|_| request.ttl_ms > Some(personal_ttl_ms)) {
+        return Err(bad_body(format!("the tokens of this provider's people are valid for at most {days}d")));
+    }
+
+    let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
+    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(default_ttl_ms));
+    if request.restricted && !call.view().state.rules.has_restricted_tokens() {
+        return Err(needs_upgrade("a restricted token").into());
+    }
+    let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
+    let token_request = TokenRequest { user, kind, label, ttl_ms };
+    let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
+    let reply = schema::TokenAnswer { token, facts: self::token(&made, None) };
+    Ok(Response::json(StatusCode::CREATED, &reply).with("cache-control", "no-store"))
+}

@@ -1,0 +1,83 @@
+//! `PUT /usage/adjustments`: corrects the usage of a day.
+
+use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage, Adjustment};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::usage::Dimension;
+use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_types::quantity::volume;
+
+use super::period;
+use crate::error::BadRequest;
+use crate::native::handlers::{Call, Result, bad_body, done};
+use crate::native::schema::{NewAdjustment, UsageAdjustment};
+use crate::submit::{needs_upgrade, origin};
+
+pub(in crate::native) async fn put(call: &mut Call) -> Result {
+    let (request, body) = call.json::<NewAdjustment>().await?;
+    let state = &call.view().state;
+    if !state.rules.has_adjustments() {
+        return Err(needs_upgrade("adjusting usage").into());
+    }
+
+    let reason = origin(&call.head)?.reason;
+    if reason.is_empty() {
+        let what = "an adjustment requires a reason (--reason on the command line)".to_owned();
+        return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what }.into());
+    }
+
+    let day = period::day_of(request.day);
+    let first = adjustment::first_day(state);
+    if day < first || day > state.calendar.today {
+        return Err(bad_body(format!("the day must be between {first} and today, {}", state.calendar.today)));
+    }
+    check_others(call, day, &request)?;
+    check_index(call, day, &request)?;
+
+    let NewAdjustment { pool, index, bytes, .. } = request;
+    let adjust = AdjustUsage { day, pool: pool.map(Into::into), index: index.map(Into::into), bytes, reason };
+    call.submit(Command::AdjustUsage(Box::new(adjust)), &body).await.map(|_| done())
+}
+
+/// Rejects a request that is probably meant to replace or remove an adjustment, but names another index.
+fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
+    let all = adjustment::between(&call.view().state, day, day).map(view);
+    let of_pool: Vec<UsageAdjustment> = all.filter(|other| other.pool == request.pool).collect();
+    let Some(other) = of_pool.first() else { return Ok(()) };
+
+    let is_replacement = of_pool.iter().any(|other| other.index == request.index);
+    let adds_an_index = request.bytes != 0 && request.index.is_some() && other.index.is_some();
+    if is_replacement || adds_an_index {
+        return Ok(());
+    }
+
+    let which =
+        other.index.as_ref().map_or("without an index".to_owned(), |index| format!("for index {:?}", truncate(index)));
+    Err(bad_body(format!("the pool has an adjustment {which} on {day}; change or undo that one")))
+}
+
+/// Catches a misspelled index. The state machine cannot, because it has no totals by index.
+fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
+    let Some(index) = &request.index else { return Ok(()) };
+    let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);
+    let all = adjustment::between(&call.view().state, day, day).map(view);
+    let of_other_pools = all.filter(|other| other.index == request.index && other.pool != request.pool);
+    let left = reported.saturating_add_signed(of_other_pools.map(|other| other.bytes).fold(0, i64::saturating_add));
+
+    if request.bytes < 0 && request.bytes.unsigned_abs() > left {
+        return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(left))));
+    }
+    Ok(())
+}
+
+pub(in crate::native) fn view(adjustment: &Adjustment) -> UsageAdjustment {
+    let Adjustment { target, pool_name, bytes, reason } = adjustment;
+    UsageAdjustment {
+        day: target.day.into(),
+        pool: target.pool.is_some().then(|| pool_name.to_string()),
+        index: target.index.as_ref().map(ToString::to_string),
+        bytes: *bytes,
+        reason: reason.to_string(),
+    }
+}

@@ -1,0 +1,145 @@
+//! The period of a request, and how much of it the cluster has data for.
+
+use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::day_state;
+use quartermaster_core::projection::statement::{Period, SeatDays};
+
+use crate::error::{ApiError, BadRequest};
+use crate::native::handlers::{Call, Result, date};
+use crate::native::schema::{Date, DayRange, DayState, PeriodCoverage, PeriodPreset};
+
+pub(in crate::native) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
+    BadRequest::BadQuery { name, what: what.into() }.into()
+}
+
+/// Returns the first and the last day that a request selects with `period`, or with `from` and `to`.
+pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>)> {
+    let dates = (date(call, "from")?, date(call, "to")?);
+    let Some(word) = call.head.param("period") else { return Ok(dates) };
+    if dates != (None, None) {
+        return Err(bad("period", "cannot be combined with `from` or `to`"));
+    }
+
+    let Period { from, to } = of_preset(word.into(), call.view().state.calendar.today)?;
+    Ok((Some(from), Some(to)))
+}
+
+/// Returns the period of a request that must name its first day, unless it uses the default.
+pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
+    let today = call.view().state.calendar.today;
+    match bounds(call)? {
+        (None, None) => of_preset(default, today),
+        (None, Some(_)) => Err(bad("from", "is required if `to` is given")),
+        (Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
+        (Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
+        (Some(from), to) => Ok(Period { from, to: to.unwrap_or(today) }),
+    }
+}
+
+fn of_preset(preset: PeriodPreset, today: Day) -> Result<Period> {
+    match preset.days(today.into()) {
+        Some((from, to)) => Ok(Period { from: day_of(from), to: day_of(to) }),
+        None => Err(bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
+    }
+}
+
+/// Dates before 1970 become the first possible day.
+pub(in crate::native) fn day_of(date: Date) -> Day {
+    Day(u32::try_from(date.0.to_epoch_days()).unwrap_or(0))
+}
+
+/// Returns the states of a period's days up to today.
+pub(in crate::native) fn states(
+    state: &State,
+    period: Period,
+    state_of: impl Fn(Day) -> DayState,
+) -> Vec<DayRange> {
+    let days: Vec<_> =
+        (period.from.0..=period.to.min(state.calendar.today).0).map(|day| (Day(day), state_of(Day(day)))).collect();
+    let range = |days: &[(Day, DayState)]| DayRange {
+        from: days[0].0.into(),
+        to: days[days.len() - 1].0.into(),
+        state: days[0].1,
+    };
+    days.chunk_by(|one, next| one.1 == next.1).map(range).collect()
+}
+
+/// Returns a note if some of a period's days still accept late reports.
+pub(in crate::native) fn late_reports_note(state: &State, period: Period) -> Option<String> {
+    let first = state.calendar.oldest().max(period.from);
+    (first <= period.to).then(|| format!("Late usage reports can still add volume to the days from {first}."))
+}
+
+pub(in crate::native) fn count(items: usize) -> u32 {
+    u32::try_from(items).unwrap_or(u32::MAX)
+}
+
+/// Determines the coverage of a period, and collects the notes that explain any gaps.
+pub(in crate::native) struct Gaps<'a> {
+    state: &'a State,
+    period: Period,
+    pub(in crate::native) notes: Vec<String>,
+}
+
+impl<'a> Gaps<'a> {
+    pub(in crate::native) fn new(state: &'a State, period: Period) -> Gaps<'a> {
+        let today = state.calendar.today;
+        let open = (period.to >= today).then(|| format!("The period has not ended. Today, {today}, is incomplete."));
+        Gaps { state, period, notes: open.into_iter().collect() }
+    }
+
+    /// `kept_from` is the first day for which the volume is kept in the grouping that is asked for.
+    pub(in crate::native) fn of_volume(&mut self, kept_from: Day) -> PeriodCoverage {
+        let state = self.state;
+        let days: Vec<Day> = self.period.volume_days(state).filter(|day| *day >= kept_from).collect();
+        self.coverage("Volume", &days, |day| day_state::of_volume(state, day))
+    }
+
+    pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
+        let state = self.state;
+        let (what, is_measured, rules) = match unit {
+            Unit::Seats => ("Seat time", state.rules.keeps_accounting(), 8),
+            Unit::Workers => ("Worker time", state.rules.records_demand(), 9),
+        };
+
+        let partial = measured.partial_day();
+        let coverage =
+            self.coverage(what, &measured.days(), |day| day_state::of_measured(state, day, Some(day) != partial));
+        if !is_measured {
+            let how = "Run `quartermaster cluster upgrade`.";
+            self.notes
+                .push(format!("{what} is only measured once the cluster has adopted rules version {rules}. {how}"));
+        }
+        coverage
+    }
+
+    /// `days` are those with any data, and `state_of` is asked only about them.
+    fn coverage(&mut self, what: &str, days: &[Day], state_of: impl Fn(Day) -> DayState) -> PeriodCoverage {
+        let Gaps { state, period, .. } = *self;
+        let state_of = |day| if days.binary_search(&day).is_ok() { state_of(day) } else { DayState::Unknown };
+        let covered = count(days.len());
+
+        if let Some(&first) = days.first() {
+            if first > period.from {
+                let length = period.length(state);
+                self.notes.push(format!("{what} is only available from {first}, for {covered} of {length} days."));
+            }
+            let unknown = DayState::Unknown.days_in(&states(state, Period { from: first, ..period }, state_of));
+            if !unknown.is_empty() {
+                self.notes.push(format!(
+                    "{what} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."
+                ));
+            }
+        } else {
+            self.notes.push(format!("{what} is not available for this period."));
+        }
+
+        let states = states(state, period, state_of);
+        let complete = period.to < state.calendar.today && states.iter().all(|range| range.state != DayState::Unknown);
+        let is_final = states.iter().all(|range| range.state == DayState::Final);
+        PeriodCoverage { from: days.first().map(|day| (*day).into()), days: covered, complete, is_final, states }
+    }
+}

@@ -1,0 +1,135 @@
+//! The renewal view as CSV.
+
+use super::super::sheet::{self, Cell, Sheet, maybe, percent, text, value};
+use crate::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, Verdict, hours_text};
+use crate::response::Response;
+
+const COLUMNS: &[&str] = &[
+    "from",
+    "to",
+    "complete",
+    "kind",
+    "name",
+    "license",
+    "source",
+    "expires",
+    "loses",
+    "unit",
+    "licensed",
+    "remaining",
+    "current",
+    "peak",
+    "p50",
+    "p90",
+    "p95",
+    "p99",
+    "days_above",
+    "days_over",
+    "idle_days",
+    "never_used",
+    "true_denials",
+    "served",
+    "waited_hours",
+    "seats",
+    "hours",
+    "covered_percent",
+    "final",
+    "provisional_days",
+    "unknown_days",
+    "verdict",
+    "reason",
+    "observed_days",
+    "denied_users",
+];
+
+pub(super) fn response(renewals: &Renewals) -> Response {
+    let Renewals { from, to, .. } = renewals;
+    let mut sheet = Sheet::new(COLUMNS, vec![value("from", from), value("to", to)]);
+    renewals.licenses.iter().for_each(|license| license_rows(&mut sheet, license));
+    let head = |coverage: &Option<PeriodCoverage>, kind: &str, name: &str| {
+        [sheet::coverage(coverage.as_ref()), vec![text("kind", kind), text("name", name)]].concat()
+    };
+    for stack in &renewals.stacks {
+        let cells = vec![
+            text("unit", "bytes"),
+            value("licensed", stack.quota_bytes),
+            value("peak", stack.peak_bytes),
+            value("days_over", stack.days_over),
+            value("idle_days", stack.idle_days),
+        ];
+        let head = head(&renewals.volume_coverage, "stack", &stack.stack);
+        sheet.row(&[head, cells, percentiles(stack.percentiles.as_ref()), verdict(stack.verdict.as_ref())].concat());
+    }
+    for seats in &renewals.seat_types {
+        let head = |kind| head(&renewals.seat_coverage, kind, &seats.product);
+        let cells = vec![
+            value("licensed", seats.count),
+            value("peak", seats.peak_used),
+            maybe("never_used", seats.never_used),
+            value("true_denials", seats.true_denials),
+            maybe("denied_users", seats.denied_users),
+            value("served", seats.served),
+            value("waited_hours", hours_text(seats.waited_ms)),
+        ];
+        sheet.row(
+            &[head("seat_type"), cells, percentiles(seats.percentiles.as_ref()), verdict(seats.verdict.as_ref())]
+                .concat(),
+        );
+        for level in &seats.levels {
+            let cells = vec![
+                value("seats", level.seats),
+                value("hours", hours_text(level.ms)),
+                value("covered_percent", percent(level.covered_ppm)),
+            ];
+            sheet.row(&[head("seat_level"), cells].concat());
+        }
+    }
+    sheet.into_response(&format!("renewals-{from}-to-{to}"))
+}
+
+/// Writes a row for each loss, or a single row if nothing is lost.
+fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
+    let head = |source: &str| {
+        vec![
+            text("kind", "license"),
+            text("name", &license.label),
+            text("license", &license.id),
+            text("source", source),
+            value("expires", license.expires),
+        ]
+    };
+    if license.losses.is_empty() {
+        sheet.row(&head(&license.sources.join(", ")));
+    }
+    for loss in &license.losses {
+        let cells = vec![
+            text("loses", &loss.what),
+            text("unit", &loss.unit),
+            maybe("licensed", loss.before),
+            value("remaining", loss.after),
+            maybe("current", loss.current),
+            maybe("peak", loss.peak),
+            maybe("days_above", loss.days_above),
+        ];
+        sheet.row(
+            &[
+                head(loss.source.as_deref().unwrap_or_default()),
+                cells,
+                percentiles(loss.daily.as_ref()),
+                verdict(loss.verdict.as_ref()),
+            ]
+            .concat(),
+        );
+    }
+}
+
+fn percentiles(percentiles: Option<&Percentiles>) -> Vec<Cell> {
+    percentiles.map_or_else(Vec::new, |it| {
+        vec![value("p50", it.p50), value("p90", it.p90), value("p95", it.p95), value("p99", it.p99)]
+    })
+}
+
+fn verdict(verdict: Option<&Verdict>) -> Vec<Cell> {
+    let Some(Verdict { result, reason, observed_days }) = verdict else { return Vec::new() };
+    vec![text("verdict", result.as_str()), text("reason", reason), value("observed_days", observed_days)]
+}

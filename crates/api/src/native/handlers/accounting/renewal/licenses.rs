@@ -1,0 +1,192 @@
+//! The expiring licenses of the cluster and of its sources, with what is lost and how much of it was used.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::usage;
+use quartermaster_core::projection::allowance::Allowance;
+use quartermaster_core::projection::expiry::{Coverage, Loss};
+use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features};
+use quartermaster_core::projection::verdict;
+
+use super::super::period::count;
+use super::{Past, daily_percentiles, known_bytes};
+use crate::native::handlers::source::watched;
+use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
+
+/// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
+/// that it granted is still missing.
+pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let mut all = own(past, horizon);
+    all.extend(of_sources(past, horizon));
+    all.sort_by(|one, other| (one.expires, &one.label).cmp(&(other.expires, &other.label)));
+    all
+}
+
+/// Summarizes the features among these licenses by date and source.
+pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<ExpiringContract> {
+    let waited_ms = |seat_type: &Name| {
+        past.seats.get(seat_type).into_iter().flatten().map(|day| day.waited_ms).fold(0, u64::saturating_add)
+    };
+    let bound = past.state.seats.bindings.types.iter();
+    let waits: BTreeMap<(&str, &str), u64> =
+        bound.map(|(name, bound)| ((&*bound.binding.source, &*bound.binding.feature), waited_ms(name))).collect();
+
+    let mut all = BTreeMap::new();
+    for license in licenses {
+        let Some(source) = license.sources.first().filter(|name| has_features(&past.state.sources[name.as_str()]))
+        else {
+            continue;
+        };
+        let new =
+            || ExpiringContract { source: source.clone(), expires: license.expires, ..ExpiringContract::default() };
+        let contract = all.entry((license.expires, source)).or_insert_with(new);
+        let named =
+            license.verdict.clone().map(|it| Verdict { reason: format!("{}: {}", license.label, it.reason), ..it });
+        contract.verdict = worst(contract.verdict.iter().chain(&named));
+        contract.features += 1;
+        contract.reduced += u64::from(!license.losses.is_empty());
+        contract.unobserved += u64::from(license.losses.iter().any(|loss| loss.peak.is_none()));
+        contract.short.extend(license.losses.iter().filter(|loss| loss.peak > Some(loss.after)).cloned());
+        if let Some(ms) = waits.get(&(source, &license.label)) {
+            contract.waited_ms = Some(ms.saturating_add(contract.waited_ms.unwrap_or(0)));
+        }
+    }
+
+    for contract in all.values_mut() {
+        contract.short.sort_by_key(|loss| std::cmp::Reverse(loss.peak.unwrap_or(0) - loss.after));
+    }
+    all.into_values().collect()
+}
+
+fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
+    verdicts.min_by_key(|it| (it.result != Sufficiency::Short, it.result == Sufficiency::Enough)).cloned()
+}
+
+fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let state = past.state;
+    let coverage = Coverage::new(state);
+    let levels = LazyCell::new(|| usage::levels(state));
+    let level =
+        |name: &str| if name == "shards" { usage::shards(&levels) } else { levels.get(name).copied().unwrap_or(0) };
+    let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
+    let listed = due.filter_map(|license| {
+        let judged = |loss| {
+            let shown = own_loss(past, loss, &level);
+            ExpiryLoss { verdict: Some(verdict::of_loss(past, &coverage, license, loss, shown.current)), ..shown }
+        };
+        let losses: Vec<_> = coverage.losses(license).into_iter().map(judged).collect();
+        (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
+            id: hex(&license.id),
+            label: license.label.to_string(),
+            sources: Vec::new(),
+            expires: license.expires.into(),
+            verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
+            losses,
+        })
+    });
+    listed.collect()
+}
+
+fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
+    let [kind, name] = of.labels();
+    let mut loss = new_loss([kind, name], of.to_string(), before, after);
+    match of {
+        Allowance::Quota(stack) => {
+            let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
+            loss.unit = "bytes".to_owned();
+            loss.daily = daily_percentiles(&known_bytes(days));
+            compare(&mut loss, &days.iter().map(|day| day.bytes).collect::<Vec<_>>());
+        }
+        Allowance::Seats(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_held)),
+        Allowance::Workers(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_workers)),
+        Allowance::Accounts => loss.current = Some(past.state.accounts.seats_taken),
+        Allowance::Level(name) => loss.current = Some(level(name)),
+        _not_measured => {}
+    }
+    loss
+}
+
+fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+    let state = past.state;
+    let lowering: BTreeMap<&Name, BTreeSet<&Name>> = state
+        .sources
+        .iter()
+        .map(|(name, source)| (name, expiries(source, state.now).map(|license| &license.id).collect()))
+        .collect();
+    let by_meter: BTreeMap<_, _> =
+        state.sources.iter().map(|(name, source)| (name, source.description.licenses_by_meter())).collect();
+    let due = watched(state).into_values().filter(|copies| copies[0].2.expires <= horizon);
+    let listed = due.filter_map(|copies| {
+        let license = copies[0].2;
+        let lost = copies.iter().filter(|(name, _, own)| lowering[name].contains(&own.id));
+        let losses = lost.map(|&(name, source, own)| {
+            let loss = source_loss(past, name, source, own, &by_meter[name][&own.meter]);
+            let verdict = verdict::of_meter(past, (name, source, own), loss.after, copies.len() > 1);
+            ExpiryLoss { verdict: Some(verdict), ..loss }
+        });
+        let losses: Vec<_> = losses.collect();
+        (license.expires > state.now || !losses.is_empty()).then(|| ExpiringLicense {
+            id: license.id.to_string(),
+            label: license.label.to_string(),
+            sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
+            expires: license.expires.into(),
+            verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
+            losses,
+        })
+    });
+    listed.collect()
+}
+
+fn source_loss(
+    past: &Past<'_>,
+    name: &str,
+    source: &Source,
+    license: &SourceLicense,
+    of_meter: &[&SourceLicense],
+) -> ExpiryLoss {
+    let limit_at = |at: Moment| {
+        let valid = of_meter.iter().filter(|other| (other.starts..other.expires).contains(&at));
+        valid.map(|other| other.amount.unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
+    };
+    let before = limit_at(license.expires.minus_ms(1));
+    let after = limit_at(license.expires.plus_ms(RENEWAL_MS).max(past.state.now));
+    // A day on which the meter was not read is unknown rather than idle, so it is left out.
+    let read = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
+    let kept = past.period.from.max(past.state.calendar.today.back(MAX_METER_DAYS - 1))..=past.period.to;
+    let days: Vec<u64> = read.filter(|one| kept.contains(&one.day)).map(|one| one.used).collect();
+    let mut loss = ExpiryLoss {
+        source: Some(name.to_owned()),
+        unit: license.unit.to_string(),
+        daily: daily_percentiles(&days),
+        ..new_loss(["meter", &license.meter], format!("{} on {name}", license.meter), before, after)
+    };
+    compare(&mut loss, &days);
+    loss
+}
+
+fn new_loss([kind, name]: [&str; 2], what: String, before: u64, after: u64) -> ExpiryLoss {
+    ExpiryLoss {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        source: None,
+        what,
+        unit: String::new(),
+        before: (before != u64::MAX).then_some(before),
+        after,
+        current: None,
+        peak: None,
+        days_above: None,
+        daily: None,
+        verdict: None,
+    }
+}
+
+/// Compares the daily use with the limit that remains.
+fn compare(loss: &mut ExpiryLoss, days: &[u64]) {
+    loss.peak = days.iter().copied().max();
+    loss.days_above = loss.peak.map(|_| count(days.iter().filter(|used| **used > loss.after).count()));
+}

@@ -1,0 +1,144 @@
+//! `GET /renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
+
+mod csv;
+mod licenses;
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::history::SeatDay;
+use quartermaster_core::projection::demand::{Past, StackDay, percentile};
+use quartermaster_core::projection::verdict::{self, has_unmet_demand};
+
+use super::period::{self, Gaps, bad, count};
+use super::sheet;
+use crate::native::handlers::{Call, Result};
+use crate::native::schema::{
+    Percentiles, PeriodPreset, Renewals, SeatDemand, SeatLevel, Sufficiency, VolumeDemand, WHOLE_PPM,
+};
+use crate::response::Response;
+
+const DEFAULT_WITHIN_DAYS: u64 = 90;
+/// Maximum number of days to look ahead, which is about ten years.
+const MAX_WITHIN_DAYS: u32 = 3_660;
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let state = &*call.view().state;
+    let period = period::requested(call, PeriodPreset::Last365Days)?;
+    let is_csv = sheet::is_requested(call)?;
+    let within_days = u32::try_from(call.head.number("within")?.unwrap_or(DEFAULT_WITHIN_DAYS)).unwrap_or(u32::MAX);
+    if within_days > MAX_WITHIN_DAYS {
+        return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
+    }
+
+    let past = Past::new(state, period);
+    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
+    let mut gaps = Gaps::new(state, period);
+    let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
+    let mut renewals = Renewals {
+        within_days,
+        from: period.from.into(),
+        to: period.to.into(),
+        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from)),
+        seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats)),
+        notes: gaps.notes,
+        contracts: licenses::contracts(&past, &licenses),
+        licenses,
+        seat_types: types.iter().map(|name| seat_demand(&past, name, &past.levels(name))).collect(),
+        stacks: past.stacks.iter().map(|(id, days)| volume_demand(&past, id, days)).collect(),
+    };
+
+    if !past.stacks.is_empty() {
+        renewals.notes.extend(period::late_reports_note(state, period));
+    }
+    if adjustment::between(state, period.from, period.to).next().is_some() {
+        renewals.notes.push("The volume includes adjustments, but warnings follow what was reported.".to_owned());
+    }
+    Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
+}
+
+fn percentiles(weighted: &[(u64, u64)]) -> Option<Percentiles> {
+    let at = |percent| percentile(weighted, percent);
+    Some(Percentiles { p50: at(50)?, p90: at(90)?, p95: at(95)?, p99: at(99)? })
+}
+
+fn daily_percentiles(values: &[u64]) -> Option<Percentiles> {
+    let mut weighted: Vec<(u64, u64)> = values.iter().map(|value| (*value, 1)).collect();
+    weighted.sort_unstable();
+    percentiles(&weighted)
+}
+
+fn known_bytes(days: &[StackDay]) -> Vec<u64> {
+    days.iter().filter(|day| day.is_known).map(|day| day.bytes).collect()
+}
+
+fn volume_demand(past: &Past<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand {
+    let quota_bytes = past.state.licensing.stacks.get(id).map_or(0, |stack| stack.quota_bytes);
+    let known = known_bytes(days);
+    VolumeDemand {
+        stack: id.to_string(),
+        quota_bytes,
+        percentiles: daily_percentiles(&known),
+        peak_bytes: days.iter().map(|day| day.bytes).max().unwrap_or(0),
+        idle_days: count(known.iter().filter(|bytes| **bytes == 0).count()),
+        days_over: count(days.iter().filter(|day| day.is_over).count()),
+        verdict: Some(verdict::of_quota(past, id, quota_bytes)),
+    }
+}
+
+fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
+    let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
+    let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
+    let (count, workers) = past.state.seats.types.get(name).map_or((0, 0), |it| (it.count, it.workers));
+    let verdict = verdict::of_seats(past, name, count, workers);
+    let is_bound = past.state.seats.bindings.is_external(name);
+    let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
+    let peak_used = peak.unwrap_or(0);
+    let never_used = count.saturating_sub(peak_used);
+    let percentiles = percentiles(levels);
+
+    let total: u128 = levels.iter().map(|(_, ms)| u128::from(*ms)).sum();
+    let mut covered = 0;
+    let levels = levels.iter().map(|&(seats, ms)| {
+        covered += u128::from(ms);
+        let covered_ppm = u64::try_from(covered * u128::from(WHOLE_PPM) / total).unwrap_or(WHOLE_PPM);
+        SeatLevel { seats, ms, covered_ppm }
+    });
+    let spare = match never_used {
+        0 => format!("the peak was {peak_used}, and {count} {} licensed", if count == 1 { "is" } else { "are" }),
+        1 => format!("1 of {count} was never used"),
+        _ => format!("{never_used} of {count} were never used"),
+    };
+    let text = match percentiles.as_ref().map(|percentiles| percentiles.p99) {
+        // The queue sees only a part of the demand, so it cannot say that any seats are unused.
+        _ if is_bound && peak.is_some() => {
+            format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included.")
+        }
+        _ if is_bound => "No job was recorded in this period.".to_owned(),
+        // A type that is too small always covers its own use.
+        _ if verdict.result == Sufficiency::Short || days.iter().any(|day| has_unmet_demand(day)) => {
+            verdict.reason.clone()
+        }
+        None if peak.is_none() => "No use was recorded in this period.".to_owned(),
+        None => format!("Seat time was not measured; {spare}."),
+        Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
+        Some(1) => format!("1 seat covers 99% of the time; {spare}."),
+        Some(seats) => format!("{seats} seats cover 99% of the time; {spare}."),
+    };
+    SeatDemand {
+        product: name.to_string(),
+        count,
+        peak_used,
+        never_used: (peak.is_some() && !is_bound).then_some(never_used),
+        percentiles,
+        levels: levels.collect(),
+        true_denials: sum(SeatDay::true_denials),
+        served: sum(|day| day.served),
+        waited_ms: sum(|day| day.waited_ms),
+        text,
+        denied_users: past.records.denied_users(name),
+        verdict: Some(verdict),
+    }
+}

@@ -1,0 +1,101 @@
+//! `GET /statement`: who used how much in a period, and what each of them pays.
+
+mod csv;
+mod seats;
+mod volume;
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::projection::statement::{Period, split};
+
+use super::period::{self, Gaps, bad};
+use super::sheet;
+use crate::native::handlers::{Call, Result};
+use crate::native::schema::{Cents, PeriodPreset, Statement, WHOLE_PPM};
+use crate::response::Response;
+
+/// The parameters of a request.
+struct Query<'a> {
+    period: Period,
+    cost: Option<u64>,
+    stack: Option<&'a str>,
+    seat_type: Option<&'a str>,
+    /// `index` or `workers`.
+    by: Option<&'a str>,
+    paying: BTreeSet<Name>,
+}
+
+impl Query<'_> {
+    fn parse(call: &Call) -> Result<Query<'_>> {
+        let cost = call.head.param("cost").map(str::parse::<Cents>).transpose();
+        let groups = call.head.query.iter().filter(|(name, _)| name == "group");
+        let query = Query {
+            period: period::requested(call, PeriodPreset::LastMonth)?,
+            cost: cost.map_err(|error| bad("cost", error.to_string()))?.map(|cost| cost.0),
+            stack: call.head.param("stack"),
+            seat_type: call.head.param("type"),
+            by: call.head.param("by"),
+            paying: groups.map(|(_, group)| group.into()).collect(),
+        };
+
+        // An owner of pools sees nothing but those pools.
+        if query.seat_type.is_some() || query.by.is_some() || !query.paying.is_empty() {
+            call.caller().must(Right::View)?;
+        }
+
+        match (query.by, query.stack, query.seat_type) {
+            (_, Some(_), Some(_)) => return Err(bad("type", "cannot be combined with `stack`")),
+            (None, ..) | (Some("index"), None, None) | (Some("workers"), _, Some(_)) => {}
+            (Some("index"), ..) => return Err(bad("by", "a split by index cannot be combined with `stack` or `type`")),
+            (Some("workers"), ..) => return Err(bad("by", "a split by workers requires a seat type")),
+            (Some(_), ..) => return Err(bad("by", "expected index or workers")),
+        }
+        if !query.paying.is_empty() && !query.has_seats() {
+            return Err(bad("group", "groups pay only for seats"));
+        }
+        Ok(query)
+    }
+
+    fn has_seats(&self) -> bool {
+        self.stack.is_none() && self.by != Some("index")
+    }
+}
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let query = Query::parse(call)?;
+    let is_csv = sheet::is_requested(call)?;
+    let mut statement = Statement {
+        from: query.period.from.into(),
+        to: query.period.to.into(),
+        volume_coverage: None,
+        seat_coverage: None,
+        notes: Vec::new(),
+        cost_cents: query.cost,
+        used_bytes: 0,
+        pools: Vec::new(),
+        seat_types: Vec::new(),
+        by: query.by.map(str::to_owned),
+        paying_groups: query.paying.iter().map(Name::to_string).collect(),
+        indexes: Vec::new(),
+        adjustments: Vec::new(),
+    };
+
+    let mut gaps = Gaps::new(&call.view().state, query.period);
+    if query.has_seats() && call.caller().may(Right::View) {
+        seats::add(&mut statement, &call.view().state, &query, &mut gaps)?;
+    }
+    if query.seat_type.is_none() {
+        volume::add(&mut statement, call, &query, &mut gaps)?;
+    }
+
+    statement.notes.splice(..0, gaps.notes);
+    Ok(if is_csv { csv::response(&statement) } else { Response::ok(&statement) })
+}
+
+/// Returns the share and the part of the cost for each weight. A cost cannot be split if all weights are 0.
+fn shares(weights: &[u64], cost: Option<u64>) -> impl Iterator<Item = (u64, Option<u64>)> + use<> {
+    let costs = cost.filter(|_| weights.iter().any(|weight| *weight > 0)).map(|cost| split(cost, weights));
+    split(WHOLE_PPM, weights).into_iter().enumerate().map(move |(at, ppm)| (ppm, costs.as_ref().map(|all| all[at])))
+}

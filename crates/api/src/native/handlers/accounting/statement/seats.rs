@@ -1,0 +1,90 @@
+//! The part of a statement that is about seats.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::statement::SeatDays;
+
+use super::{Gaps, Query, Result, shares};
+use crate::native::handlers::missing;
+use crate::native::schema::{Statement, StatementHolder, StatementSeatType};
+
+type Times = Vec<(Option<Name>, u64)>;
+
+pub(super) fn add(statement: &mut Statement, state: &State, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
+    let seat_time = SeatDays::new(state, query.period, Unit::Seats);
+    check_groups(state, query, &seat_time)?;
+
+    let mut types = seat_time.types(state);
+    types.retain(|name| query.seat_type.is_none_or(|wanted| name == wanted));
+    if types.is_empty() {
+        return query.seat_type.map_or(Ok(()), |name| Err(missing("seat type", name)));
+    }
+
+    let unit = if query.by == Some("workers") { Unit::Workers } else { Unit::Seats };
+    let worker_time = (unit == Unit::Workers).then(|| SeatDays::new(state, query.period, unit));
+    statement.seat_coverage = Some(gaps.of_seats(worker_time.as_ref().unwrap_or(&seat_time), unit));
+
+    let cost = query.seat_type.and(query.cost);
+    for name in &types {
+        let seats = seat_time.holders(name, &query.paying);
+        let workers = worker_time.as_ref().map(|time| time.holders(name, &query.paying));
+        let (users, groups) = workers.map(|workers| (workers.users, workers.groups)).unzip();
+        statement.seat_types.push(StatementSeatType {
+            product: name.to_string(),
+            held_ms: seats.users.iter().map(|(_, ms)| *ms).fold(0, u64::saturating_add),
+            users: rows(seats.users, users, cost),
+            groups: rows(seats.groups, groups, cost),
+        });
+    }
+
+    if types.iter().any(|name| state.seats.bindings.is_external(name)) {
+        let note = "Bound seat types show only the jobs of the queue, and not others who use the same license server.";
+        statement.notes.push(note.to_owned());
+    }
+    if cost.is_some() && statement.seat_types[0].users.iter().all(|user| user.cost_cents.is_none()) {
+        let what = if unit == Unit::Workers { "worker" } else { "seat" };
+        statement.notes.push(format!("The cost was not split, because no {what} of this type was held."));
+    }
+    Ok(())
+}
+
+/// Rejects a misspelled group, whose share would otherwise go to `(no group)`.
+fn check_groups(state: &State, query: &Query<'_>, seat_time: &SeatDays) -> Result<()> {
+    if query.paying.is_empty() {
+        return Ok(());
+    }
+
+    let former = seat_time.groups();
+    match query.paying.iter().find(|name| !former.contains(name) && state.accounts.user_groups.get(name).is_none()) {
+        Some(name) => Err(missing("user group", name)),
+        None => Ok(()),
+    }
+}
+
+/// Splits the cost by worker time if that is given, and by seat time otherwise.
+fn rows(seats: Times, workers: Option<Times>, cost: Option<u64>) -> Vec<StatementHolder> {
+    let is_by_workers = workers.is_some();
+    let mut times: BTreeMap<Option<Name>, [u64; 2]> = seats.into_iter().map(|(name, ms)| (name, [ms, 0])).collect();
+    for (name, ms) in workers.into_iter().flatten() {
+        times.entry(name).or_default()[1] = ms;
+    }
+
+    let weight = |(_, times): &(Option<Name>, [u64; 2])| times[usize::from(is_by_workers)];
+    let mut times: Vec<_> = times.into_iter().collect();
+    times.sort_by_key(|row| Reverse(weight(row)));
+
+    let shares = shares(&times.iter().map(weight).collect::<Vec<_>>(), cost);
+    let rows =
+        times.into_iter().zip(shares).map(|((name, [held_ms, worker_ms]), (share_ppm, cost_cents))| StatementHolder {
+            name: name.map(Into::into),
+            held_ms,
+            share_ppm,
+            cost_cents,
+            worker_ms: is_by_workers.then_some(worker_ms),
+        });
+    rows.collect()
+}

@@ -1,0 +1,120 @@
+//! The part of a statement that is about volume.
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::breakdown::{Breakdown, By};
+use quartermaster_core::projection::statement::{self, Period};
+use quartermaster_core::projection::usage::Dimension;
+
+use super::super::adjustment::view;
+use super::super::period::late_reports_note;
+use super::{Call, Gaps, Query, Result, shares};
+use crate::native::handlers::missing;
+use crate::native::handlers::pool::owned;
+use crate::native::schema::{Statement, StatementIndex, StatementPool, UsageAdjustment};
+
+pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
+    let state = &*call.view().state;
+    let owned = owned::pools(call);
+    let by = if query.by == Some("index") { By::Dimension(Dimension::Index) } else { By::Pool };
+    let breakdown = Breakdown { state, usage: &call.view().usage, by, pools: None };
+    let period = Period { from: query.period.from.max(breakdown.kept_from()), ..query.period };
+
+    statement.adjustments = adjustments(state, period, query.stack, owned.as_ref());
+    if by == By::Pool {
+        statement.pools = pools(state, query, owned.as_ref())?;
+    } else {
+        statement.indexes = indexes(breakdown, period, query.cost);
+        if statement.adjustments.iter().any(|one| one.index.is_none()) {
+            statement.adjustments.retain(|one| one.index.is_some());
+            statement.notes.push("This period has adjustments that name no index. They are not included.".to_owned());
+        }
+    }
+
+    let pools = statement.pools.iter().map(|pool| (pool.used_bytes, pool.cost_cents));
+    let rows: Vec<_> =
+        pools.chain(statement.indexes.iter().map(|index| (index.used_bytes, index.cost_cents))).collect();
+    statement.used_bytes = rows.iter().map(|(bytes, _)| *bytes).fold(0, u64::saturating_add);
+    if !rows.is_empty() || statement.seat_types.is_empty() {
+        statement.volume_coverage = Some(gaps.of_volume(period.from));
+    }
+
+    let notes = &mut statement.notes;
+    if !rows.is_empty() {
+        notes.extend(late_reports_note(state, query.period));
+    }
+    let for_seats = "To split it by seat time, choose a seat type.";
+    if query.cost.is_some() && rows.iter().all(|(_, cost)| cost.is_none()) {
+        notes.push(format!("The cost was not split, because there is no volume. {for_seats}"));
+    } else if query.cost.is_some() && !statement.seat_types.is_empty() {
+        notes.push(format!("The cost was split among the pools only. {for_seats}"));
+    }
+    Ok(())
+}
+
+/// An owner gets only the rows of their current pools, because an earlier pool of the same name may have belonged to
+/// somebody else.
+fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Result<Vec<StatementPool>> {
+    let mut sums = statement::pools(state, query.period, owned.is_none());
+    if let Some(stack) = query.stack {
+        let id = stack.to_ascii_lowercase();
+        sums.retain(|sum| !id.is_empty() && *sum.stack == *id);
+        if sums.is_empty() && !state.licensing.stacks.contains_key(id.as_str()) {
+            return Err(missing("stack", stack));
+        }
+    }
+
+    let shares = shares(&sums.iter().map(|sum| sum.bytes).collect::<Vec<_>>(), query.cost);
+    let mut rows = Vec::new();
+    for (sum, (share_ppm, cost_cents)) in sums.into_iter().zip(shares) {
+        let current = if sum.exists { sum.name.as_ref() } else { None };
+        if owned.is_some_and(|owned| !current.is_some_and(|name| owned.contains(name))) {
+            continue;
+        }
+
+        rows.push(StatementPool {
+            owner: current.and_then(|name| state.pools.owners.get(name)).map(Name::to_string),
+            deleted: sum.name.is_some() && !sum.exists,
+            name: sum.name.map(Into::into),
+            stack: sum.stack.into(),
+            used_bytes: sum.bytes,
+            reported_bytes: (sum.reported_bytes != sum.bytes).then_some(sum.reported_bytes),
+            share_ppm,
+            cost_cents,
+            peak_day: sum.peak_day.map(Into::into),
+            peak_bytes: sum.peak_bytes,
+            days_over: sum.days_over,
+        });
+    }
+    Ok(rows)
+}
+
+fn indexes(breakdown: Breakdown<'_>, period: Period, cost: Option<u64>) -> Vec<StatementIndex> {
+    let sums = statement::indexes(breakdown.state, breakdown.usage, period);
+    let shares = shares(&sums.iter().map(|(_, bytes, _)| *bytes).collect::<Vec<_>>(), cost);
+    let rows = sums.into_iter().zip(shares).map(|((name, used_bytes, reported), (share_ppm, cost_cents))| {
+        let reported_bytes = (reported != used_bytes).then_some(reported);
+        StatementIndex { name: name.into(), used_bytes, share_ppm, cost_cents, reported_bytes }
+    });
+    rows.collect()
+}
+
+fn adjustments(
+    state: &State,
+    period: Period,
+    stack: Option<&str>,
+    owned: Option<&BTreeSet<Name>>,
+) -> Vec<UsageAdjustment> {
+    let is_listed = |pool: Option<PoolUid>| {
+        let history = pool.and_then(|pool| state.pools.histories.get(&pool));
+        let current = pool.and_then(|pool| state.pools.names.get(&pool));
+        stack.is_none_or(|stack| history.is_some_and(|pool| pool.stack.eq_ignore_ascii_case(stack)))
+            && owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
+    };
+    let all = period.recent_days(state).flat_map(|day| adjustment::between(state, day, day));
+    all.filter(|one| is_listed(one.target.pool)).map(view).collect()
+}

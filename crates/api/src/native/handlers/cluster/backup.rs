@@ -1,0 +1,104 @@
+//! Handlers that stream a backup and record that it was saved.
+
+use std::io::{self, Write};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream;
+use quartermaster_core::domain::account::right::has_right;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use tokio::sync::mpsc;
+
+use crate::backup::{Head, write};
+use crate::error::ApiError;
+use crate::native::handlers::journal::audit::{failed, signer};
+use crate::native::handlers::{Call, Result, done};
+use crate::native::schema;
+use crate::native::schema::moment;
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// Size of a chunk of the response.
+const CHUNK_BYTES: usize = 256 << 10;
+/// Maximum number of chunks that are buffered for a slow client.
+const MAX_BUFFERED_CHUNKS: usize = 4;
+/// The rights required in addition to the route's, because a backup contains password hashes and license texts.
+const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
+/// The header with the approximate size of the backup, for the client's progress bar.
+const BYTES: &str = "quartermaster-backup-bytes";
+
+/// A writer that sends its data as the chunks of a response.
+struct Sender {
+    chunks: mpsc::Sender<std::io::Result<Bytes>>,
+    next: BytesMut,
+}
+
+impl Sender {
+    fn send(&mut self) -> io::Result<()> {
+        let chunk = self.next.split().freeze();
+        let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
+        if chunk.is_empty() { Ok(()) } else { self.chunks.blocking_send(Ok(chunk)).map_err(gone) }
+    }
+}
+
+impl Write for Sender {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.next.extend_from_slice(bytes);
+        if self.next.len() >= CHUNK_BYTES {
+            self.send()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.send()
+    }
+}
+
+/// Streams a backup with everything that this node has applied.
+pub(in crate::native) async fn get(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let (state, user) = (&call.view().state, &call.caller().actor.user);
+    if let Some(needs) = RIGHTS.into_iter().find(|right| !has_right(state, user, *right)) {
+        return Err(ApiError::Refused(Refusal::NotAllowed { needs }));
+    }
+    let head = Head::new(state, call.cx.replica.status().node);
+    let sign = signer(&call.cx, head.made)?;
+    // Holding the view during the copy would force the state machine to copy whatever it modifies.
+    call.view = None;
+    let files = call.cx.replica.backup().await?;
+    let head = head.at(files.seq, &files.digest);
+    let measured = tokio::task::spawn_blocking(move || size_of(files.dir()).map(|bytes| (files, bytes)));
+    let (files, bytes) = measured.await.map_err(failed)?.map_err(failed)?;
+    let (chunks, waiting) = mpsc::channel(MAX_BUFFERED_CHUNKS);
+    tokio::task::spawn_blocking(move || {
+        let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
+        if let Err(error) = write(&head, files.dir(), &sign, sender) {
+            tracing::warn!(%error, "failed to finish sending the backup");
+            // The error closes the connection, so that the client knows that the backup is incomplete.
+            drop(chunks.blocking_send(Err(error)));
+        }
+    });
+    let chunks =
+        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+    Ok(Response::stream("application/x-tar", Box::pin(chunks)).with(BYTES, &bytes.to_string()))
+}
+
+fn size_of(dir: &std::path::Path) -> io::Result<u64> {
+    std::fs::read_dir(dir)?.map(|file| Ok(file?.metadata()?.len())).sum()
+}
+
+/// Records a backup that the client has saved and verified.
+pub(in crate::native) async fn saved(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::SavedBackup>().await?;
+    if !call.view().state.rules.has_backups() {
+        return Err(needs_upgrade("recording a backup").into());
+    }
+    let schema::SavedBackup { node, began, seq, bytes } = request;
+    let began = moment(&began).map_err(|error| crate::native::handlers::bad_body(error.to_string()))?;
+    let backup = Backup { node, began, ended: began, seq, bytes, error: "".into(), scheduled: false };
+    call.submit(Command::Backup(BackupCommand::End(backup)), &body).await.map(|_| done())
+}

@@ -1,0 +1,316 @@
+//! Handlers for the cluster's status, membership, rules version and time.
+
+pub(crate) mod backup;
+pub(crate) mod settings;
+
+use std::time::Duration;
+
+use hyper::http::uri::Authority;
+use hyper::{StatusCode, Uri};
+use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
+use quartermaster_core::domain::cluster::restore::Ancestor;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable};
+
+use super::{Call, Result, bad_body, done};
+use crate::native::journal_view::backup;
+use crate::native::schema::MemberRole;
+use crate::native::{as_of, schema};
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// The default lifetime of a ticket.
+const DEFAULT_TICKET_TTL_MS: u64 = 3_600_000;
+/// A smaller offset between cluster time and the nodes' clocks corrects itself.
+const MIN_TIME_STEP_MS: u64 = 1_000;
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let state = &call.view().state;
+    let cluster = cluster(call, state);
+    Ok(Response::ok(&if as_of::is_requested(&call.head) { as_of::cluster(cluster, state) } else { cluster }))
+}
+
+pub(in crate::native) async fn revoke_ticket(call: &mut Call) -> Result {
+    let node = call.number()?;
+    call.no_body().await?;
+    call.submit(Command::Ticket(TicketCommand::Revoke { node }), b"").await.map(|_| done())
+}
+
+pub(in crate::native) async fn promote(call: &mut Call) -> Result {
+    let node = call.number()?;
+    call.no_body().await?;
+    if call.head.dry_run {
+        check_member(call, node, |_role| true, "the node is not a learner; it must join the cluster first")?;
+        check_syncs(call, node)?;
+    } else {
+        call.cx.replica.promote(node, call.head.deadline).await?;
+    }
+    after_change(call).await
+}
+
+pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
+    let node = call.number()?;
+    call.no_body().await?;
+    if call.head.dry_run {
+        check_member(call, node, |_role| true, "not a member")?;
+        check_rest(&call.cx.replica.status().members, node)?;
+    } else {
+        call.cx.replica.remove(node, call.head.deadline).await?;
+    }
+    Ok(done())
+}
+
+pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
+    let node = call.number()?;
+    let (request, _) = call.json::<schema::MemberAddresses>().await?;
+    let schema::MemberAddresses { peer, api } = request;
+    let is_address =
+        |peer: &String| peer.parse::<Authority>().is_ok_and(|peer| peer.port_u16().is_some_and(|port| port > 0));
+    let is_url = |api: &String| {
+        let url = api.parse::<Uri>().ok().filter(|url| url.host().is_some_and(|host| !host.is_empty()));
+        url.is_some_and(|url| matches!(url.scheme_str(), Some("https" | "http")))
+    };
+    if !peer.as_ref().is_none_or(is_address) {
+        return Err(bad_body("peer must be HOST:PORT"));
+    }
+    if !api.as_ref().is_none_or(is_url) {
+        return Err(bad_body("api must be a URL, such as https://n1.example:8089"));
+    }
+    if [&peer, &api].into_iter().flatten().any(|text| check_text("address", text, 2 * MAX_NAME_CHARS).is_err()) {
+        return Err(bad_body(format!("an address can have at most {} characters", 2 * MAX_NAME_CHARS)));
+    }
+    if call.head.dry_run {
+        check_member(call, node, |_role| true, "not a member")?;
+    } else {
+        call.cx.replica.update(node, peer, api, call.head.deadline).await?;
+    }
+    after_change(call).await
+}
+
+pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
+    let (request, _) = call.json::<schema::NewLeader>().await?;
+    if call.head.dry_run {
+        check_member(call, request.node, |role| role != MemberRole::Learner, "not a voter")?;
+        check_syncs(call, request.node)?;
+    } else {
+        call.cx.replica.transfer(request.node, call.head.deadline).await?;
+    }
+    after_change(call).await
+}
+
+/// Checks, for a dry run, that the node is a member with a suitable role.
+fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
+    let status = call.cx.replica.status();
+    let found = status.members.iter().any(|member| member.id == node && matches(member.role));
+    if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
+}
+
+/// Checks, for a dry run, that a member is up and its disk responds.
+fn check_syncs(call: &Call, node: u64) -> Result<()> {
+    if call.cx.replica.status().members.iter().any(|member| member.id == node && member.can_sync()) {
+        return Ok(());
+    }
+    Err(Unavailable::Membership(format!("node {node} is down, or its disk is unresponsive")).into())
+}
+
+/// Checks that a majority of the other voters is up, as the leader does before it removes a voter.
+fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
+    let (removed, rest): (Vec<_>, Vec<_>) =
+        members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
+    let up = rest.iter().filter(|member| member.can_sync()).count();
+    if removed.is_empty() || up * 2 > rest.len() {
+        return Ok(());
+    }
+    let why = format!("without node {node}, only {up} of {} voters would be up, which is not a quorum", rest.len());
+    Err(Unavailable::Membership(why).into())
+}
+
+/// Adopts the newest rules version that all members support. An unreachable member might return with an older build
+/// and be unable to participate, so it must be brought back or removed first.
+pub(in crate::native) async fn upgrade_rules(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let current = call.view().state.rules;
+    let newest = call.cx.replica.status().newest_common_rules(current)?;
+    let reply = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
+    Ok(Response::ok(&cluster(call, &reply.view.state)))
+}
+
+/// Sets cluster time from the clocks of a majority of nodes. Does nothing if it already agrees with them.
+pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
+    if !right {
+        if !call.view().state.rules.can_set_time() {
+            return Err(needs_upgrade("setting cluster time").into());
+        }
+        let set = call.cx.replica.right_time()?;
+        let reply = call.submit(Command::SetTime(set), b"").await?;
+        if call.head.dry_run {
+            return Ok(Response::ok(&cluster(call, &reply.view.state)));
+        }
+    }
+    after_change(call).await
+}
+
+async fn after_change(call: &Call) -> Result {
+    let view = call.cx.replica.view(quartermaster_replica::Consistency::Stale, call.head.deadline).await?;
+    Ok(Response::ok(&cluster(call, &view.state)))
+}
+
+/// Builds the cluster response. Everything comes from one state, including the position and digest, except the status of
+/// the members, which is this node's current knowledge.
+pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
+    let status = call.cx.replica.status();
+    let ancestor = |old: &Ancestor| schema::Ancestor { cluster_id: old.cluster_id.to_string(), seq: old.seq };
+    schema::Cluster {
+        cluster_id: state.cluster_id.to_string(),
+        name: state.cluster_name.to_string(),
+        site: call.cx.site().map(|site| hex(&site)),
+        node: status.node,
+        leader: status.leader,
+        quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
+        removed: status.is_removed,
+        term: status.term,
+        members: status.members.iter().map(|member| self::member(member, &status, state)).collect(),
+        applied_seq: state.heads.seq,
+        digest: hex(&state.journal_digest()),
+        time: state.now.into(),
+        clocks_ahead_ms: status.clocks_ahead_ms,
+        must_set_time: status.must_set_time,
+        day: state.calendar.today.into(),
+        day_ends: state.calendar.ends.into(),
+        rules: state.rules,
+        active_group: state.licensing.active_group.to_string(),
+        tickets: state
+            .nodes
+            .tickets
+            .iter()
+            .filter(|(node, _)| !state.nodes.by_id.contains_key(*node))
+            .map(|(_, ticket)| schema::OpenTicket { node: ticket.node, expires: ticket.expires.into() })
+            .collect(),
+        backups: Some(schema::Backups {
+            running: state.backups.running(state.now),
+            last: state.backups.last.as_ref().map(backup),
+            last_scheduled: state.backups.last_scheduled.as_ref().map(backup),
+            last_good: state.backups.good.as_ref().map(backup),
+        }),
+        restored_from: state.ancestors.iter().map(ancestor).collect(),
+        rejected_nodes: (status.rejected.iter())
+            .map(|(&id, conflict)| schema::RejectedNode { id, reason: conflict.to_string() })
+            .collect(),
+    }
+}
+
+fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Member {
+    let health = member.health.as_ref();
+    let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+    let mut all_health = status.members.iter().filter_map(|member| member.health.as_ref());
+    let room = member.obstacles.room;
+    let disk = member.build.as_ref().and_then(|build| build.disk);
+    schema::Member {
+        id: member.id,
+        name: member.member.name.clone(),
+        role: member.role,
+        applied_seq: if member.id == status.node { Some(state.heads.seq) } else { member.applied_seq },
+        peer: member.member.peer.clone(),
+        api: member.member.api.clone(),
+        last_contact_ms: member.last_contact_ms,
+        down_since: member.down_since.map(Into::into),
+        version: member.build.as_ref().map(|build| build.version.clone()),
+        newest_rules: member.build.as_ref().map(|build| build.newest_rules),
+        certificates_end: member
+            .build
+            .as_ref()
+            .filter(|build| build.certificates_end > 0)
+            .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).into()),
+        certificates_site: member.obstacles.details.certificates.site.map(|site| hex(&site)),
+        certificates_error: member.obstacles.details.certificates.error.clone(),
+        clock_ahead_ms: member.clock_ahead_ms,
+        behind_records: member.behind_records,
+        disk_free_bytes: disk.map(|disk| disk.free_bytes),
+        disk_total_bytes: disk.map(|disk| disk.total_bytes),
+        round_trip_us: member.round_trip.map(micros),
+        sync_us: health.and_then(|health| health.sync).map(micros),
+        takes_writes: health.map(|health| health.takes_writes),
+        busy: member.obstacles.is_busy,
+        overloaded: member.obstacles.details.is_overloaded,
+        machine: member.obstacles.details.machine.clone(),
+        lookup_problems: (member.obstacles.lookups.iter().cloned())
+            .map(|lookup| schema::LookupProblem {
+                host: lookup.host,
+                error: lookup.error,
+                has_address: lookup.has_address,
+            })
+            .collect(),
+        disk_hangs_ms: health.and_then(NodeHealth::disk_hangs).map(|time| micros(time) / 1_000),
+        damaged_files: health.map(|health| health.damaged_files.clone()).unwrap_or_default(),
+        snapshot_error: all_health.find_map(|sender| sender.snapshot_errors.get(&member.id).cloned()),
+        short_past: health.and_then(|health| health.short_past).map(|past| schema::ShortPast {
+            days: past.days,
+            retention_days: state.settings.retention_days,
+            audit_bytes: past.audit_bytes,
+            retention_bytes: state.settings.retention_bytes,
+            dropped_for_room: room.dropped_for_room,
+        }),
+        disk_forecast: room.fills_up.map(|full| schema::DiskForecast {
+            days_left: full.days_left,
+            bytes_per_day: full.bytes_per_day,
+            drops_records: full.drops_records,
+        }),
+        skips_merges: room.skips_merges,
+        state_differs: member.state_differs,
+    }
+}
+
+pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewTicket>().await?;
+    let hash = from_hex(&request.secret_hash)
+        .ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
+    let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
+    let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
+    let reply = call.submit(command, &body).await?;
+    let Outcome::Done(events) = &reply.outcome else {
+        return Err(Unavailable::NotServing("unexpected result while creating a ticket".to_owned()).into());
+    };
+    let made = events.iter().find_map(|event| match event {
+        Event::TicketCreated { ticket } => Some(ticket),
+        _ => None,
+    });
+    let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
+    let (status, state) = (call.cx.replica.status(), &reply.view.state);
+    let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
+    let cluster_id = state.cluster_id.to_string();
+    let authority = Some(state.authority().to_string());
+    let expires = ticket.expires.into();
+    let created = schema::Ticket { node: ticket.node, cluster_id, authority, expires, members };
+    Ok(Response::json(StatusCode::CREATED, &created))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::time::Moment;
+
+    use super::*;
+
+    #[test]
+    fn removing_a_voter_requires_a_majority_of_the_others() {
+        let member = |id, role, is_up: bool| {
+            let down_since = (!is_up).then_some(Moment(1));
+            MemberStatus { id, role, down_since, ..MemberStatus::default() }
+        };
+        let two = [member(1, MemberRole::Leader, true), member(2, MemberRole::Learner, true)];
+        assert!(check_rest(&two, 1).is_err() && check_rest(&two, 2).is_ok());
+        let three = [
+            member(1, MemberRole::Leader, true),
+            member(2, MemberRole::Follower, true),
+            member(3, MemberRole::Follower, false),
+        ];
+        assert!(check_rest(&three, 2).is_err() && check_rest(&three, 3).is_ok());
+    }
+}

@@ -1,0 +1,114 @@
+//! Handlers for the cluster's settings and policies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quartermaster_core::domain::cluster::backup::ChangeSchedule;
+use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
+use quartermaster_core::domain::cluster::settings::Settings;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::version::Object;
+use quartermaster_presentation::convert::domain_changes;
+use quartermaster_replica::Consistency;
+use quartermaster_system::zone::is_zone;
+use tokio::time::{Instant, sleep};
+
+use crate::condition::etag;
+use crate::native::handlers::{Call, Result, bad_body, missing};
+use crate::native::schema;
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// Maximum time that the response to a zone change waits for the current day's new end.
+const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The polling interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    Ok(response(&all(&call.view().state)))
+}
+
+pub(in crate::native) async fn set_policy(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewChoice>().await?;
+    let policy = Policy::named(call.path_param(0)).ok_or_else(|| missing("policy", call.path_param(0)))?;
+    let names = || policy.choices().iter().map(|choice| choice.name()).collect::<Vec<_>>().join(" or ");
+    let choice = Choice::named(&request.choice).ok_or_else(|| bad_body(format!("choice is {}", names())))?;
+    let reply = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
+    Ok(response(&all(&reply.view.state)))
+}
+
+pub(in crate::native) async fn change(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::SettingsChanges>().await?;
+    if let Some(zone) = request.zone.as_ref().filter(|zone| !is_zone(zone)) {
+        return Err(bad_body(format!("unknown time zone {zone:?}; use an IANA name such as Europe/Berlin")));
+    }
+    let before = call.view().state.calendar;
+    // Since rules version 7, the current day keeps its end.
+    let moves = !call.view().state.rules.defers_zone_changes()
+        && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
+    let (settings, schedule) = domain_changes(&request);
+    let command = if schedule == ChangeSchedule::default() {
+        Command::ChangeSettings(settings)
+    } else if !call.view().state.rules.has_backups() {
+        return Err(needs_upgrade("scheduling backups").into());
+    } else {
+        Command::ChangeSchedule { settings, schedule }
+    };
+    let mut view = call.submit(command, &body).await?.view;
+    // The leader moves the current day's end right after. It stays where both zones have the same midnight.
+    let end = Instant::now() + DAY_MOVE_TIMEOUT;
+    while moves && !call.head.dry_run && view.state.calendar == before && Instant::now() < end {
+        sleep(POLL_INTERVAL).await;
+        view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    }
+    let mut settings = all(&view.state);
+    if moves && call.head.dry_run {
+        // Only the leader knows it, once it has moved.
+        settings.day_ends = None;
+    }
+    Ok(response(&settings))
+}
+
+fn response(settings: &schema::Settings) -> Response {
+    Response::ok(settings).with_etag(settings.etag.as_ref())
+}
+
+/// The settings of a new cluster.
+pub fn default_settings() -> schema::Settings {
+    all(&State::default())
+}
+
+/// All settings, with the current choice for each policy.
+fn all(state: &State) -> schema::Settings {
+    let current = |policy: Policy| (policy.name().into(), policy::current_choice(state, policy).name().into());
+    schema::Settings {
+        policies: Policy::ALL.into_iter().map(current).collect(),
+        day_ends: Some(state.calendar.ends.into()),
+        backup_every_ms: Some(state.backups.every_ms),
+        backup_keep: Some(state.backups.keep),
+        etag: etag(state, Object::Settings),
+        ..settings(&state.settings)
+    }
+}
+
+/// Settings as the API and the journal show them, without the policies.
+pub(in crate::native) fn settings(settings: &Settings) -> schema::Settings {
+    schema::Settings {
+        zone: settings.zone.to_string(),
+        retention_days: settings.retention_days,
+        retention_bytes: settings.retention_bytes,
+        report_interval_ms: settings.report_interval_ms,
+        silent_after_ms: settings.silent_after_ms,
+        squash_threshold: settings.squash_threshold,
+        lockout_failures: settings.lockout_failures,
+        lockout_ms: settings.lockout_ms,
+        session_ms: settings.session_ms,
+        policies: BTreeMap::new(),
+        day_ends: None,
+        backup_every_ms: None,
+        backup_keep: None,
+        etag: None,
+    }
+}

@@ -1,0 +1,80 @@
+//! Compares the states before and after a dry run, and adds the changes and the replay results to the response.
+
+pub(crate) mod replay;
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::license::outlook;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::changes::{self, Change};
+use serde_json::{Map, Value, json};
+
+use super::license::standing;
+use super::{Call, Result};
+use crate::native::schema;
+use crate::response::{Content, Response};
+use crate::submit::Preview;
+
+/// Maximum number of changes in a response.
+const MAX_CHANGES: usize = 200;
+
+/// Handles a dry run.
+pub(in crate::native) async fn respond(call: &mut Call) -> Result {
+    // Slaves and seat holders can write, but a dry run must not reveal other quotas to them.
+    let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
+    let wants_changes = call.head.flag("changes")? && may_view;
+    let days = replay::days(call)?;
+    let mut response = call.handle().await?;
+    if let Some(days) = days {
+        response = with_fields(response, json!(schema::DryRunReplay { replay: replay::answer(call, days).await? }));
+    }
+    if !wants_changes {
+        return Ok(response);
+    }
+    let head = Arc::clone(&call.head);
+    let compare = async move { json!(differences(head.preview.get().map(AsRef::as_ref))) };
+    // The comparison visits all pools, which is too slow for the replica's thread, where quick routes run.
+    let added = match &call.cx.offload {
+        Some(offload) => offload.run(compare).await,
+        None => compare.await,
+    };
+    Ok(with_fields(response, added))
+}
+
+/// Merges fields into a response that is empty or a JSON object. A stream is returned unchanged.
+fn with_fields(response: Response, added: Value) -> Response {
+    let (Content::Whole(body), Value::Object(added)) = (&response.body, added) else { return response };
+    if response.status == StatusCode::NO_CONTENT {
+        return Response::ok(&added);
+    }
+    let Ok(mut fields) = serde_json::from_slice::<Map<String, Value>>(body) else { return response };
+    fields.extend(added);
+    Response { body: Response::ok(&fields).body, ..response }
+}
+
+/// Returns what a write would change. A request that submits no command, such as a leader transfer, changes nothing.
+fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
+    let Some(Preview { before, after, starts }) = preview else {
+        return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };
+    };
+    let then = starts.map(|starts| outlook::as_of(&after.state, starts));
+    let later = then.iter().flat_map(|then| changes::between(&after.state, then)).map(|found| (found, *starts));
+    let mut all = changes::between(&before.state, &after.state).map(|found| (found, None)).chain(later);
+    let changes = all.by_ref().take(MAX_CHANGES).map(|(found, from)| change(found, from)).collect();
+    schema::DryRunChanges { changes, more_changes: all.count() }
+}
+
+fn change(Change { kind, name, license, field, before, after }: Change<'_>, from: Option<Moment>) -> schema::Change {
+    let [before, after] = [before, after].map(|value| match value {
+        None => Value::Null,
+        Some(changes::Value::Number(number)) => number.into(),
+        Some(changes::Value::Flag(flag)) => flag.into(),
+        Some(changes::Value::LicenseStatus(found)) => standing(found).as_str().into(),
+        Some(changes::Value::Members(slaves)) => slaves.written().into(),
+    });
+    let (kind, field, from) = (kind.into(), field.into(), from.map(Into::into));
+    schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }
+}

@@ -1,0 +1,186 @@
+//! Replays recent usage under a previewed change (`replay=30d` in a dry run), to show what effect it would have had.
+
+use std::sync::Arc;
+
+use quartermaster_core::domain::account::license;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::cluster::settings::MAX_RETENTION_DAYS;
+use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::event::{DayUse, Event};
+use quartermaster_core::domain::evolve;
+use quartermaster_core::domain::license::outlook;
+use quartermaster_core::domain::name::from_hex;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::what_if::seats::{MAX_LISTED_REFUSALS, SeatReplay, Shrunk};
+use quartermaster_core::projection::what_if::volume::{self, Meter, OverDay};
+use quartermaster_replica::{Unavailable, View};
+use quartermaster_types::quantity::human;
+
+use crate::error::{ApiError, BadRequest};
+use crate::native::handlers::{Call, Result, missing};
+use crate::native::schema::{Replay, ReplayedDay, ReplayedSeat};
+use crate::request::Head;
+use crate::submit::Preview;
+
+const REPLAY: &str = "replay";
+/// The query parameter that names the license that a new one would replace.
+const INSTEAD_OF: &str = "instead_of";
+/// Maximum number of listed stacks and pools. Stacks come first.
+const MAX_METERS: usize = 100;
+
+/// Returns true if the request asks for a replay.
+pub(in crate::native) fn is_requested(head: &Head) -> bool {
+    head.param(REPLAY).is_some() || head.param(INSTEAD_OF).is_some()
+}
+
+/// Returns the number of days to replay.
+pub(in crate::native) fn days(call: &Call) -> Result<Option<u32>> {
+    if !is_requested(&call.head) {
+        return Ok(None);
+    }
+    let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
+    // `replay` does not imply a dry run, because a 0.1 node would ignore it and apply the change.
+    if !call.head.dry_run || !call.route.takes(REPLAY) {
+        return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
+    }
+    call.caller().must(Right::View)?;
+    let days = call.head.param(REPLAY).and_then(|text| text.strip_suffix('d')?.parse().ok());
+    let days = days.filter(|days| (1..=MAX_RETENTION_DAYS).contains(days));
+    days.map(Some).ok_or_else(|| bad(format!("expected a number of days from 1d to {MAX_RETENTION_DAYS}d")))
+}
+
+/// Replays the last `days` days under the change that the handler has previewed.
+pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> {
+    let unchanged = || Preview { before: call.view().clone(), after: call.view().clone(), starts: None };
+    let Preview { before, after: View { state: mut after, .. }, starts } =
+        call.head.preview.get().map_or_else(unchanged, |preview| Preview::clone(preview));
+    if let Some(id) = call.head.param(INSTEAD_OF) {
+        let license = from_hex(id).filter(|id| before.state.licensing.licenses.contains_key(id));
+        let license = license.ok_or_else(|| missing("license", id))?;
+        if after.licensing.licenses.contains_key(&license) {
+            evolve(Arc::make_mut(&mut after), &Event::LicenseRemoved { license });
+        }
+    }
+    let (from, last) = (before.state.calendar.today.back(days), before.state.heads.seq);
+    // A license that is replaced must not count for the rest of its last day either.
+    let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
+    // The lock moves into the task, which keeps running if the request is cancelled.
+    let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
+    let work = tokio::task::spawn_blocking(move || {
+        if let Some(at) = as_of {
+            after = Arc::new(outlook::as_of(&after, at));
+        }
+        let mut replay = of_volume(&before, &after, from);
+        replay.notes.extend(not_replayed(&before.state, &after));
+        (replay, Box::new(SeatReplay::new(&before.state, &after, from)), guard)
+    });
+    let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    if !seats.types.is_empty() {
+        let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
+            Record::decode(&stored.bytes).map(|record| seats.add(&record))
+        };
+        let seats = call.cx.replica.fold_audit(last, seats, add).await?;
+        add_seats(&mut replay, &seats, call.caller().may(Right::ReadJournal));
+    }
+    if replay.notes.is_empty() {
+        replay.notes.push(
+            "The change makes no difference to today's quotas, seats, or the assignment of usage to pools.".to_owned(),
+        );
+    }
+    if let Some(starts) = starts {
+        replay.notes.insert(0, format!("The replay uses the licenses that would be valid from {starts}."));
+    }
+    Ok(replay)
+}
+
+fn of_volume(before: &View, after: &State, from: Day) -> Replay {
+    let today = before.state.calendar.today;
+    let replayed = volume::replay(&before.state, after, &before.usage.slaves, from);
+    let (mut days, mut notes) = (Vec::new(), Vec::new());
+    for (meter, over) in replayed.meters.iter().take(MAX_METERS) {
+        let (kind, name, violation) = match meter {
+            Meter::Stack(name) => ("stack", name, None),
+            Meter::Pool(name) => ("pool", name, volume::violation(after, name, over)),
+        };
+        let would = over.iter().filter(|day| day.used.is_over()).count();
+        let was = over.iter().filter(|day| day.was_over).count();
+        let before = if would == was { "as before".to_owned() } else { format!("instead of {was}") };
+        notes.push(format!("The {kind} {name} would have been over its quota on {}, {before}.", in_words(would)));
+        notes.extend(
+            violation.map(|day| format!("The pool {name} would have been in violation from the end of {day}.")),
+        );
+        days.extend(over.iter().map(|&OverDay { day, used, was_over }| {
+            let DayUse { used_bytes, quota_bytes } = used;
+            let (day, kind, name) = (day.into(), kind.into(), name.to_string());
+            ReplayedDay { day, kind, name, used_bytes, quota_bytes, was_over, over: used.is_over() }
+        }));
+    }
+    days.sort_by_key(|one| one.day);
+    if replayed.meters.len() > MAX_METERS {
+        notes.push(format!("The change affects {} pools and stacks; {MAX_METERS} are listed.", replayed.meters.len()));
+    }
+    if replayed.unpooled_bytes > 0 {
+        notes.push(format!("Another {} of usage would not have belonged to any pool.", human(replayed.unpooled_bytes)));
+    }
+    let (old, new) = (&before.state.pools, &after.pools);
+    if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
+        let days = in_words(replayed.days_without_slaves as usize);
+        notes.push(format!(
+            "Per-slave usage is unavailable for {days}, so the replay ignores slave moves for that period."
+        ));
+    }
+    let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
+    if known > from && !notes.is_empty() {
+        notes.push(format!("No usage data is available before {known}."));
+    }
+    Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
+}
+
+fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
+    for (seat_type, Shrunk { seats, granted, refused, .. }) in &replayed.types {
+        replay.notes.push(format!(
+            "If the seat count of {seat_type} had been {seats}, {refused} of the {granted} granted requests would have \
+                 been refused or queued."
+        ));
+    }
+    let refused: u64 = replayed.types.values().map(|shrunk| shrunk.refused).sum();
+    if refused > 0 && !may_see_who {
+        replay.notes.push("Listing these requests requires the `read_journal` right.".to_owned());
+        return;
+    }
+    if refused > MAX_LISTED_REFUSALS as u64 {
+        replay.notes.push(format!("Only the latest {MAX_LISTED_REFUSALS} requests are listed."));
+    }
+    replay.seats.extend(replayed.refused.iter().map(|refused| ReplayedSeat {
+        day: refused.day.into(),
+        time: refused.session.since.into(),
+        product: refused.session.seat_type.to_string(),
+        user: refused.session.user.to_string(),
+        lacking: if refused.lacks_workers { "workers" } else { "seats" }.into(),
+        record: refused.seq,
+    }));
+}
+
+/// Returns notes on effects of the change that a replay cannot simulate.
+fn not_replayed(before: &State, after: &State) -> Vec<String> {
+    let mut notes = Vec::new();
+    for new in after.seats.types.values() {
+        if before.seats.types.get(&new.name).is_none_or(|old| old.count < new.count || old.workers < new.workers) {
+            notes.push(format!("The seat type {} gains seats. Earlier refusals are not replayed.", new.name));
+        }
+    }
+    if license::seats(before) != license::seats(after) {
+        let limit = license::seats(after).map_or("any number".to_owned(), |seats| seats.total.to_string());
+        let taken = after.accounts.seats_taken;
+        notes.push(format!("The replay excludes accounts: {taken} are in use and the licenses would allow {limit}."));
+    }
+    notes
+}
+
+fn in_words(days: usize) -> String {
+    match days {
+        1 => "1 day".to_owned(),
+        _ => format!("{days} days"),
+    }
+}

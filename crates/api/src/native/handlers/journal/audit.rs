@@ -1,0 +1,130 @@
+//! Handlers for signed journal positions and true-up reports.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream;
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_presentation::audit::report::{MAX_REPORT_DAYS, Part, Report, Scope};
+use quartermaster_presentation::audit::{Chain, Position};
+use quartermaster_presentation::refusal_messages;
+use quartermaster_replica::{Page, Replica, Unavailable};
+use quartermaster_system::identity::Signer;
+use tokio::sync::mpsc;
+
+use crate::Context;
+use crate::error::{ApiError, BadRequest};
+use crate::native::handlers::accounting::period;
+use crate::native::handlers::{Call, Result};
+use crate::native::schema;
+use crate::response::Response;
+
+/// The default number of days between the first and the last day of a report.
+const YEAR: u32 = 364;
+/// Number of records per chunk of a report.
+const CHUNK_RECORDS: usize = 1_000;
+
+pub(in crate::native) fn checkpoint(call: &Call) -> Result {
+    let position = Position::of(&call.view().state);
+    Ok(Response::ok(&schema::SignedPosition {
+        text: position.sign(&*signer(&call.cx, position.time.seconds())?).map_err(failed)?,
+        cluster_id: position.cluster.to_string(),
+        seq: position.seq,
+        time: position.time.into(),
+        digest: hex(&position.digest),
+        audit: hex(&position.audit),
+    }))
+}
+
+pub(in crate::native) async fn chain(call: &mut Call) -> Result {
+    let Position { cluster, seq: last, .. } = Position::of(&call.view().state);
+    let seq = call.head.number("seq")?.unwrap_or(last).min(last);
+    // Holding the view would force the state machine to copy whatever it modifies.
+    call.view = None;
+    let _guard = call.cx.audit_scan_lock.lock().await;
+    let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
+    let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex(&digest));
+    Ok(Response::ok(&schema::JournalChain { cluster_id: cluster.to_string(), seq, audit: hex(&chain.head), digest }))
+}
+
+pub(in crate::native) async fn true_up(call: &mut Call) -> Result {
+    let scope = scope(call)?;
+    let file = format!("attachment; filename=\"true-up-{}-{}.tar\"", scope.from, scope.to);
+    let last = call.view().state.heads.seq;
+    let is_short = call.head.flag("short_excerpt")?;
+    let sign = signer(&call.cx, call.view().state.now.seconds())?;
+    let report = Report::new(scope, &call.view().state, |refusal| {
+        let texts = refusal_messages::refusal(refusal);
+        (texts.numbers.code(), texts.message)
+    })
+    .with_short_excerpt(is_short);
+    call.view = None;
+    let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
+    let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
+    // The lock moves into the task, which keeps running if the request is cancelled.
+    let (signed, _guard) = tokio::task::spawn_blocking(move || (report.finish(&sign), guard)).await.map_err(failed)?;
+    let signed = signed.map_err(failed)?;
+    let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
+    tokio::spawn(async move {
+        if let Err(error) = send(&replica, signed.parts, &sender).await {
+            tracing::warn!(%error, "failed to finish sending the true-up report");
+            drop(sender.send(Err(std::io::Error::other(error))).await);
+        }
+    });
+    let response = Response::stream("application/x-tar", Box::pin(stream::poll_fn(move |cx| chunks.poll_recv(cx))));
+    Ok(response.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
+}
+
+/// Streams a report at the client's pace, until it is complete or the client disconnects.
+async fn send(
+    replica: &Replica,
+    parts: Vec<Part>,
+    to: &mpsc::Sender<std::io::Result<Bytes>>,
+) -> std::result::Result<(), Unavailable> {
+    for part in parts {
+        match part {
+            Part::Bytes(bytes) => drop(to.send(Ok(bytes.into())).await),
+            Part::Lines(mut lines) => {
+                while let Some(after) = lines.after().filter(|_| !to.is_closed()) {
+                    let (page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
+                    let text = lines.write(&page).map_err(|why| Unavailable::NotServing(why.to_string()))?;
+                    if !text.is_empty() {
+                        drop(to.send(Ok(text.into())).await);
+                    }
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn scope(call: &Call) -> Result<Scope> {
+    let bad = |name, what: String| ApiError::from(BadRequest::BadQuery { name, what });
+    let today = call.view().state.calendar.today;
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today).min(today);
+    let from = from.unwrap_or(to.back(YEAR));
+    if from > to {
+        return Err(bad("from", format!("{from} is after the report's last day, {to}")));
+    }
+    if to.0 - from.0 >= MAX_REPORT_DAYS {
+        return Err(bad("from", format!("a report can cover at most {MAX_REPORT_DAYS} days")));
+    }
+    let named = call.head.query.iter().filter(|(name, _)| name == "person");
+    let people: BTreeSet<Name> = named.map(|(_, person)| person.into()).collect();
+    let is_anonymous = call.head.flag("anonymous")?;
+    if is_anonymous && !people.is_empty() {
+        return Err(bad("person", "cannot be combined with anonymous".to_owned()));
+    }
+    Ok(Scope { from, to, people: (is_anonymous || !people.is_empty()).then_some(people) })
+}
+
+/// Returns the node's signer for a statement dated `at` (Unix seconds).
+pub(in crate::native) fn signer(context: &Context, at: u64) -> Result<Arc<Signer>> {
+    context.signer.as_ref().ok_or(Unavailable::NoCertificate)?.at(at).map_err(failed)
+}
+
+pub(in crate::native) fn failed(why: impl ToString) -> ApiError {
+    Unavailable::NotServing(why.to_string()).into()
+}

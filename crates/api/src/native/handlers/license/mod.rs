@@ -1,0 +1,280 @@
+//! Handlers for issuer keys, licenses, groups and stacks.
+
+use hyper::StatusCode;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::stack::Stack;
+use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::groups::{self, GroupView};
+use quartermaster_core::signing::format_name;
+use quartermaster_core::signing::keys::PublicKey;
+use quartermaster_presentation::convert::{name_list, term};
+use quartermaster_replica::Reply;
+use quartermaster_types::text;
+
+use super::account::list_after;
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, done, missing};
+use crate::error::ApiError;
+use crate::native::journal_view::algorithm;
+use crate::native::schema;
+use crate::native::schema::LicenseState;
+use crate::response::Response;
+use crate::submit::{Preview, needs_upgrade};
+
+pub(in crate::native) fn list_keys(call: &Call) -> Result {
+    list::response(call, Some(call.view().state.licensing.keys.len()), |view, after, limit| {
+        let keys = view.state.licensing.keys.range::<_, str>(list_after(after));
+        Rows::collect(keys.map(|(id, key)| (id, Some(self::key(key)))), limit)
+    })
+}
+
+pub(in crate::native) fn get_key(call: &Call) -> Result {
+    one_key(&call.view().state, call.path_param(0), StatusCode::OK)
+}
+
+pub(in crate::native) async fn distrust_key(call: &mut Call) -> Result {
+    call.no_body().await?;
+    call.submit(Command::DistrustKey { key: call.path_param(0).into() }, b"").await.map(|_| done())
+}
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let state = &call.view().state;
+    Ok(Response::ok(&license(find(state, call.path_param(0))?, state, true)))
+}
+
+pub(in crate::native) async fn remove(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let license = id_in_path(call)?;
+    call.submit(Command::RemoveLicense { license }, b"").await.map(|_| done())
+}
+
+pub(in crate::native) fn text(call: &Call) -> Result {
+    let text = find(&call.view().state, call.path_param(0))?.text.to_string();
+    Ok(Response::of(StatusCode::OK, "text/plain; charset=utf-8", text).with("cache-control", "no-store"))
+}
+
+pub(in crate::native) fn list_groups(call: &Call) -> Result {
+    Ok(list::whole(groups::groups(&call.view().state).into_iter().map(group).collect()))
+}
+
+pub(in crate::native) fn get_group(call: &Call) -> Result {
+    one_group(&call.view().state, call.path_param(0))
+}
+
+pub(in crate::native) async fn activate_group(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let reply = call.submit(Command::ActivateGroup { group: call.path_param(0).into() }, b"").await?;
+    one_group(&reply.view.state, call.path_param(0))
+}
+
+pub(in crate::native) fn list_stacks(call: &Call) -> Result {
+    list::response(call, Some(call.view().state.licensing.stacks.len()), |view, after, limit| {
+        let stacks = view.state.licensing.stacks.range::<_, str>(list_after(after));
+        Rows::collect(stacks.map(|(id, stack)| (id, Some(self::stack(stack, &view.state)))), limit)
+    })
+}
+
+pub(in crate::native) fn get_stack(call: &Call) -> Result {
+    let (state, id) = (&call.view().state, call.path_param(0));
+    let found = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
+    Ok(Response::ok(&stack(found, state)))
+}
+
+fn key(key: &TrustedKey) -> schema::Key {
+    schema::Key {
+        id: key.id.to_string(),
+        algorithm: algorithm(key.algorithm),
+        label: key.label.to_string(),
+        public_key: PublicKey::from_trusted(key).to_pem(),
+        trusted_since: key.since.into(),
+        distrusted_since: key.distrusted.and_then(Moment::unless_never),
+    }
+}
+
+fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
+    let key = state.licensing.keys.get(id).ok_or_else(|| missing("key", id))?;
+    Ok(Response::json(status, &self::key(key)))
+}
+
+pub(in crate::native) async fn trust_key(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewKey>().await?;
+    let public =
+        PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
+    let id = public.id();
+    let reply = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
+    one_key(&reply.view.state, &id, StatusCode::CREATED)
+}
+
+fn id_in_path(call: &Call) -> Result<LicenseId> {
+    from_hex(call.path_param(0)).ok_or_else(|| missing("license", call.path_param(0)))
+}
+
+fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
+    let found = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
+    found.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
+}
+
+pub(in crate::native) const fn standing(standing: LicenseStatus) -> LicenseState {
+    match standing {
+        LicenseStatus::Valid => LicenseState::Valid,
+        LicenseStatus::Expired => LicenseState::Expired,
+        LicenseStatus::NotYetValid => LicenseState::NotYetValid,
+        LicenseStatus::Untrusted => LicenseState::Untrusted,
+    }
+}
+
+fn license(license: &License, state: &State, installed: bool) -> schema::License {
+    schema::License {
+        id: hex(&license.id),
+        format: format_name(license.format).into(),
+        state: standing(license.status(state, state.now)),
+        key: license.key.as_ref().map(ToString::to_string),
+        label: license.label.to_string(),
+        owner: license.owner.to_string(),
+        kind: license.kind.to_string(),
+        issue: license.issue.to_string(),
+        created: license.created.into(),
+        starts: license.starts.into(),
+        expires: license.expires.unless_never(),
+        installed: installed.then(|| license.installed.into()),
+        terms: license.terms.iter().map(term).collect(),
+    }
+}
+
+pub(in crate::native) fn list_licenses(call: &Call) -> Result {
+    let stack = call.head.param("stack").map(str::to_lowercase);
+    let expected = call.head.param("state").map(str::to_owned);
+    let search = list::search(call);
+    let all = stack.is_none() && expected.is_none() && search.is_empty();
+    let total = all.then(|| call.view().state.licensing.licenses.len());
+    list::response(call, total, move |view, after, limit| {
+        let after = after.and_then(from_hex);
+        let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
+        let walk = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, found)| {
+            let (id, state) = (hex(id), standing(found.status(&view.state, view.state.now)));
+            let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
+            let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
+            let matches = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
+            (id, matches.then(|| license(found, &view.state, true)))
+        });
+        Rows::collect(walk, limit)
+    })
+}
+
+/// Installs a license. A preview also succeeds for a license that is already installed.
+pub(in crate::native) async fn install(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
+    let text = &text::decode(&body).map_err(not_text)?;
+    if call.head.dry_run {
+        let found = call.read_license(text).await?;
+        return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
+            Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
+                let view = call.view();
+                let starts = Some(found.starts).filter(|starts| *starts > view.state.now);
+                call.head
+                    .preview
+                    .get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
+                Ok(Response::ok(&license(&found, &view.state, false)))
+            }
+            Err(error) => Err(error),
+        };
+    }
+    let (reply, id) = call.install_license("native", text, &body).await?;
+    installed_license(&reply, &id)
+}
+
+/// Installs a license instead of those in the path. This is a route of its own, because an older node would ignore a
+/// query parameter and install the license in addition.
+pub(in crate::native) async fn replace(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
+    if !call.view().state.rules.replaces_licenses() {
+        return Err(needs_upgrade("replacing a license in one step").into());
+    }
+
+    let text = &text::decode(&body).map_err(not_text)?;
+    let mut replaced: Vec<LicenseId> = Vec::new();
+    for id in call.path_param(0).split(',') {
+        replaced.push(from_hex(id).ok_or_else(|| missing("license", id))?);
+    }
+
+    let command = move |license: Box<License>| Command::InstallInstead { license, replaced };
+    let (reply, id) = call.submit_license("native", text, &body, command).await?;
+    installed_license(&reply, &id)
+}
+
+fn not_text(error: impl std::fmt::Display) -> ApiError {
+    bad_body(format!("a license must be text, but the body is {error}"))
+}
+
+fn installed_license(reply: &Reply, id: &LicenseId) -> Result {
+    let state = &reply.view.state;
+    let found = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
+    Ok(Response::json(StatusCode::CREATED, &license(found, state, true)))
+}
+
+/// Revokes a license, whether or not it is installed. With `?series=true`, revokes every issue of an installed license.
+pub(in crate::native) async fn revoke(call: &mut Call) -> Result {
+    let series = call.head.flag("series")?;
+    call.no_body().await?;
+    let license = id_in_path(call)?;
+    call.submit(Command::RevokeLicense { license, series }, b"").await.map(|_| done())
+}
+
+pub(in crate::native) async fn grant(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::GrantRequest>().await?;
+    let known = BuiltinGrant::ALL.into_iter().find(|grant| grant.name() == request.grant);
+    let names = || BuiltinGrant::ALL.map(BuiltinGrant::name).join(", ");
+    let grant = known.ok_or_else(|| bad_body(format!("grant must be one of {}", names())))?;
+    let reply = call.submit(Command::GrantBuiltin { grant }, &body).await?;
+    installed_license(&reply, &grant.id())
+}
+
+fn group(view: GroupView) -> schema::Group {
+    let stacks = view.stacks.iter().map(ToString::to_string).collect();
+    schema::Group { name: view.name.to_owned(), active: view.is_active, stacks }
+}
+
+fn one_group(state: &State, name: &str) -> Result {
+    let found = groups::group(state, name).ok_or_else(|| missing("group", name))?;
+    Ok(Response::ok(&group(found)))
+}
+
+fn stack(stack: &Stack, state: &State) -> schema::Stack {
+    let counts = |license: &License| {
+        license.meters().any(|meter| meter.stack == stack.id)
+            && license.status(state, state.now) == LicenseStatus::Valid
+    };
+    schema::Stack {
+        id: stack.id.to_string(),
+        group: stack.group.to_string(),
+        active: stack.group == state.licensing.active_group,
+        label: stack.label.to_string(),
+        kind: stack.kind.to_string(),
+        quota_bytes: stack.quota_bytes,
+        used_bytes: stack.used.on(state.calendar.today),
+        max_violations: stack.max_violations,
+        window_days: stack.window_days,
+        features: name_list(&stack.features),
+        sourcetypes: stack.sourcetypes.as_ref().map(name_list),
+        pools: state
+            .pools
+            .by_name
+            .values()
+            .filter(|pool| pool.stack == stack.id)
+            .map(|pool| pool.name.to_string())
+            .collect(),
+        licenses: state
+            .licensing
+            .licenses
+            .iter()
+            .filter(|(_, license)| counts(license))
+            .map(|(id, _)| hex(id))
+            .collect(),
+    }
+}

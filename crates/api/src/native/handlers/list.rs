@@ -1,0 +1,196 @@
+//! Pagination and streaming for lists. A complete list is streamed from a single state snapshot.
+
+use bytes::Bytes;
+use futures_util::stream;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::projection::select::Search;
+use quartermaster_replica::View;
+use serde::Serialize;
+
+use super::{Call, Result};
+use crate::error::BadRequest;
+use crate::native::schema::Page;
+use crate::request::Head;
+use crate::response::Response;
+
+/// Default number of items on a page.
+const DEFAULT_PAGE_SIZE: usize = 100;
+/// Maximum number of items on a page.
+const MAX_PAGE_SIZE: usize = 10_000;
+/// Number of items per chunk of a streamed list.
+const CHUNK: usize = 1_000;
+
+/// Some rows of a list, and the cursor for the next ones.
+pub(super) struct Rows<T> {
+    pub(super) items: Vec<T>,
+    pub(super) next: Option<String>,
+}
+
+impl<T> Rows<T> {
+    /// Takes up to `limit` rows of an ordered iterator that begins after the cursor. `None` is a row that the filter
+    /// excludes.
+    pub(super) fn collect<K: ToString>(iterator: impl Iterator<Item = (K, Option<T>)>, limit: usize) -> Rows<T> {
+        let mut rows = Rows { items: Vec::new(), next: None };
+        let mut last = None;
+        for (key, row) in iterator {
+            let Some(row) = row else { continue };
+            if rows.items.len() == limit {
+                rows.next = last.map(|key: K| key.to_string());
+                return rows;
+            }
+            rows.items.push(row);
+            last = Some(key);
+        }
+        rows
+    }
+}
+
+/// The query parameters of a list.
+struct ListQuery {
+    limit: Option<usize>,
+    after: Option<String>,
+}
+
+fn list_query(head: &Head) -> Result<ListQuery> {
+    let all = head.flag("all")?;
+    let limit = match head.number("limit")? {
+        Some(0) => None,
+        Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MAX_PAGE_SIZE) {
+            Some(limit) => Some(limit),
+            None => {
+                return Err(BadRequest::BadQuery {
+                    name: "limit",
+                    what: format!("must be at most {MAX_PAGE_SIZE}, or 0 for all"),
+                }
+                .into());
+            }
+        },
+        None if all => None,
+        None => Some(DEFAULT_PAGE_SIZE),
+    };
+    Ok(ListQuery { limit, after: head.param("after").filter(|after| !after.is_empty()).map(position) })
+}
+
+/// Returns the `search` parameter.
+pub(super) fn search(call: &Call) -> Search {
+    Search::new(call.head.param("search").unwrap_or_default())
+}
+
+/// Returns the row limit if the client requested the list's alternative order. A sorted list has only one page.
+pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
+    let Some(asked) = call.head.param("sort").filter(|asked| !asked.is_empty()) else { return Ok(None) };
+    let query = list_query(&call.head)?;
+    if asked != order {
+        return Err(BadRequest::BadQuery { name: "sort", what: format!("the only supported order is {order}") }.into());
+    }
+    if query.after.is_some() {
+        return Err(BadRequest::BadQuery { name: "after", what: "sorted lists cannot be paginated".to_owned() }.into());
+    }
+    Ok(Some(query.limit.unwrap_or(MAX_PAGE_SIZE)))
+}
+
+/// Responds with the first rows of a sorted list.
+pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) -> Response {
+    Response::ok(&Page { items: items.collect(), next: None, total: Some(total) })
+}
+
+/// Responds with a list that is always short. The fields of its items are in alphabetical order.
+pub(super) fn whole<T: Serialize>(items: Vec<T>) -> Response {
+    Response::ok(&serde_json::json!(Page { total: Some(items.len()), items, next: None }))
+}
+
+/// The prefix of a cursor that is a hex-encoded name.
+const HEX: &str = "0x";
+
+/// Returns the cursor after the row with this key. It is alphanumeric, so it survives clients that do not URL-encode it.
+pub(super) fn cursor(key: &str) -> String {
+    let plain = key.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !key.starts_with(HEX);
+    if plain { key.to_owned() } else { format!("{HEX}{}", hex(key.as_bytes())) }
+}
+
+/// Decodes a cursor. Text that is not a cursor is used as the key itself.
+pub(super) fn position(cursor: &str) -> String {
+    let digits = cursor
+        .strip_prefix(HEX)
+        .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+        .map(str::as_bytes);
+    let bytes = digits.and_then(|digits| {
+        let (pairs, rest) = digits.as_chunks::<2>();
+        let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+        rest.is_empty().then(|| pairs.iter().map(byte).collect::<Option<Vec<u8>>>()).flatten()
+    });
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| cursor.to_owned())
+}
+
+/// Responds with a page or a stream. `rows` returns the rows after a cursor; `total` is `None` if a filter hides it.
+pub(super) fn response<T: Serialize + 'static>(
+    call: &Call,
+    total: Option<usize>,
+    rows: impl Fn(&View, Option<&str>, usize) -> Rows<T> + Send + Sync + 'static,
+) -> Result {
+    let query = list_query(&call.head)?;
+    let view = call.view().clone();
+    match query.limit {
+        Some(limit) => {
+            let Rows { items, next } = rows(&view, query.after.as_deref(), limit);
+            Ok(Response::ok(&Page { items, next: next.as_deref().map(cursor), total }))
+        }
+        None => Ok(stream_list(view, query.after, total, rows)),
+    }
+}
+
+enum Step {
+    Begin(Option<String>),
+    More(String),
+    End,
+    Over,
+}
+
+fn stream_list<T: Serialize + 'static>(
+    view: View,
+    after: Option<String>,
+    total: Option<usize>,
+    rows: impl Fn(&View, Option<&str>, usize) -> Rows<T> + Send + Sync + 'static,
+) -> Response {
+    let total = total.map_or_else(|| "null".to_owned(), |total| total.to_string());
+    let chunks = stream::unfold(Step::Begin(after), move |step| {
+        let chunk = match step {
+            Step::Begin(after) => Some(chunk(&rows(&view, after.as_deref(), CHUNK), b"{\"items\":[")),
+            Step::More(after) => Some(chunk(&rows(&view, Some(&after), CHUNK), b",")),
+            Step::End => Some((Ok(Bytes::from(format!("],\"next\":null,\"total\":{total}}}\n"))), Step::Over)),
+            Step::Over => None,
+        };
+        std::future::ready(chunk)
+    });
+    Response::stream("application/json", Box::pin(chunks))
+}
+
+fn chunk<T: Serialize>(rows: &Rows<T>, before: &[u8]) -> (std::io::Result<Bytes>, Step) {
+    let mut chunk = before.to_vec();
+    for (at, item) in rows.items.iter().enumerate() {
+        if at > 0 {
+            chunk.push(b',');
+        }
+        if let Err(error) = serde_json::to_writer(&mut chunk, item) {
+            return (Err(error.into()), Step::Over);
+        }
+    }
+    let next = rows.next.clone().map_or(Step::End, Step::More);
+    (Ok(chunk.into()), next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_need_no_url_encoding() {
+        for key in ["ann", "ann+1@corp", "4F2C-1", "a b&c=%41", "S\u{f6}hne", "0x61", "x"] {
+            let cursor = cursor(key);
+            assert!(cursor.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{cursor}");
+            assert_eq!(position(&cursor), key);
+        }
+        assert_eq!(position("ann+1@corp"), "ann+1@corp", "a name is a position, too");
+        assert_eq!(position("0x6"), "0x6");
+    }
+}

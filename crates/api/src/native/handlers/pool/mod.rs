@@ -1,0 +1,197 @@
+//! Handlers for pools.
+
+pub(super) mod owned;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyper::StatusCode;
+use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::gate::GateCommand;
+use quartermaster_core::domain::name::{Name, SlaveId};
+use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::pools::{self, PoolView};
+use quartermaster_types::quantity;
+
+use super::account::list_after;
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, done, gate, missing, slave};
+use crate::condition::etag;
+use crate::native::schema;
+use crate::native::schema::{QuotaState, QuotaWord};
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// Maximum number of slaves in the `slaves_used_bytes` of one response.
+const MAX_SLAVES: usize = 10_000;
+
+pub(in crate::native) fn list(call: &Call) -> Result {
+    let stack = call.head.param("stack").map(str::to_lowercase);
+    let (state, search) = (&call.view().state, list::search(call));
+    let owned = owned::pools(call);
+    let count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
+    let total = (stack.is_none() && search.is_empty()).then_some(count);
+    let matches = move |pool: &&Pool| {
+        stack.as_deref().is_none_or(|stack| *pool.stack == *stack)
+            && search.is_in(&pool.name)
+            && owned.as_ref().is_none_or(|owned| owned.contains(&pool.name))
+    };
+    if let Some(limit) = list::sorted(call, "fullest")? {
+        let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
+        let fullest = pools::views(state, pools::fullest(state, &matching, limit));
+        return Ok(list::top(fullest.map(|view| pool(state, &view)), matching.len()));
+    }
+    list::response(call, total, move |view, after, limit| {
+        let later = view.state.pools.by_name.range::<_, str>(list_after(after));
+        let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
+        Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
+    })
+}
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    owned::check(call, call.path_param(0))?;
+    let after = call.head.param("slaves_after").map(list::position);
+    one(&call.view().state, call.path_param(0), after.as_deref(), StatusCode::OK)
+}
+
+pub(in crate::native) async fn delete(call: &mut Call) -> Result {
+    call.no_body().await?;
+    call.submit(Command::DeletePool { pool: call.path_param(0).into() }, b"").await.map(|_| done())
+}
+
+fn quota(value: &QuotaWord) -> Result<Quota> {
+    match value {
+        QuotaWord::Bytes(bytes) => Ok(Quota::Bytes(*bytes)),
+        QuotaWord::Text(text) if text.trim().eq_ignore_ascii_case("max") => Ok(Quota::Max),
+        QuotaWord::Text(text) => {
+            let wanted =
+                || format!("quota must be a number of bytes, a size such as \"50MB\", or \"MAX\", not {text:?}");
+            quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(wanted()))
+        }
+    }
+}
+
+/// Parses the members of a pool, where `*` means all slaves. GUIDs keep their case.
+fn slaves(names: &[String]) -> Members {
+    let named = names.iter().filter(|name| *name != "*").map(|name| SlaveId::from(name.trim()));
+    Members { all: names.iter().any(|name| name == "*"), named: named.collect() }
+}
+
+/// Returns the requested change to a pool's owner. Older rules have no owners, so removing one is a no-op.
+fn owner(call: &Call, owner: Option<Option<String>>) -> Result<Option<Option<Name>>> {
+    match owner {
+        _ if call.view().state.rules.has_pool_owners() => Ok(owner.map(|owner| owner.map(Name::from))),
+        Some(Some(_)) => Err(needs_upgrade("giving a pool an owner").into()),
+        Some(None) | None => Ok(None),
+    }
+}
+
+pub(in crate::native) async fn create(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewPool>().await?;
+    let name = request.name.trim();
+    let create = CreatePool {
+        pool: name.into(),
+        stack: request.stack.to_lowercase().into(),
+        quota: quota(&request.quota)?,
+        members: slaves(&request.slaves),
+        description: request.description.into(),
+    };
+    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
+    let command = match (owner(call, request.owner.map(Some))?.flatten(), policy) {
+        (owner, Some(policy)) => gate::command(call, GateCommand::CreatePool { create, owner, policy })?,
+        (Some(owner), None) => Command::CreateOwnedPool { create, owner },
+        (None, None) => Command::CreatePool(create),
+    };
+    let reply = call.submit(command, &body).await?;
+    one(&reply.view.state, name, None, StatusCode::CREATED)
+}
+
+pub(in crate::native) async fn edit(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    let (request, body) = call.json::<schema::PoolChanges>().await?;
+    let edit = EditPool {
+        pool: name.as_str().into(),
+        quota: request.quota.as_ref().map(quota).transpose()?,
+        members: request.slaves.as_deref().map(slaves),
+        append: request.append_slaves,
+        description: request.description.map(Into::into),
+    };
+    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
+    let command = match (owner(call, request.owner)?, policy) {
+        (owner, Some(policy)) => gate::command(call, GateCommand::EditPool { edit, owner, policy })?,
+        (Some(owner), None) => Command::EditOwnedPool { edit, owner },
+        (None, None) => Command::EditPool(edit),
+    };
+    let reply = call.submit(command, &body).await?;
+    one(&reply.view.state, &name, None, StatusCode::OK)
+}
+
+pub(in crate::native) async fn move_slaves(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::MovedSlaves>().await?;
+    if !call.view().state.rules.can_move_slaves() {
+        return Err(needs_upgrade("moving slaves").into());
+    }
+    let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();
+    let reply = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.path_param(0).into(), slaves }), &body).await?;
+    one(&reply.view.state, call.path_param(0), None, StatusCode::OK)
+}
+
+pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
+    let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
+    let mut converted = pool(state, &view);
+    let (used, next) = slaves_used(state, view.pool, after);
+    converted.slaves_used_bytes = Some(used);
+    converted.slaves_next = Some(next.as_deref().map(list::cursor));
+    let named = view.pool.members.named.iter();
+    converted.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
+    Ok(Response::json(status, &converted).with_etag(converted.etag.as_ref()))
+}
+
+/// One page of the bytes that each slave used of a pool today.
+fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<String, u64>, Option<String>) {
+    let mut used = BTreeMap::new();
+    let mut last = None;
+    for (slave, bytes) in pools::slaves_used(state, pool, after).filter(|(_, bytes)| *bytes > 0) {
+        if used.len() == MAX_SLAVES {
+            return (used, last);
+        }
+        used.insert(slave.to_string(), bytes);
+        last = Some(slave.to_string());
+    }
+    (used, None)
+}
+
+fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
+    let pool = view.pool;
+    let change = adjustment::sum(state, state.calendar.today, Some(pool.uid));
+    schema::Pool {
+        name: pool.name.to_string(),
+        stack: pool.stack.to_string(),
+        active: view.is_active,
+        quota_bytes: view.quota_bytes,
+        effective_quota_bytes: view.effective_quota_bytes,
+        used_bytes: view.used_bytes,
+        adjusted_bytes: (change != 0).then(|| view.used_bytes.saturating_add_signed(change)),
+        state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
+        gate: state.rules.has_gates().then(|| gate::view(state, pool)),
+        slaves: pool.members.written(),
+        literal_slaves: pool.members.named.iter().filter(|id| pattern::is_literal(id)).map(Name::to_string).collect(),
+        owner: state.pools.owners.get(&pool.name).map(Name::to_string),
+        slaves_used_bytes: None,
+        slaves_next: None,
+        description: pool.description.to_string(),
+        fixed: pool.fixed,
+        warning_count: view.days_over.len() as u64,
+        warning_days: view.days_over.iter().map(|&day| day.into()).collect(),
+        in_violation: view.in_violation,
+        slave_count: view.warnings.slaves,
+        violating_slaves: view.warnings.violating,
+        created: pool.created.into(),
+        slave_labels: BTreeMap::new(),
+        etag: etag(state, Object::Pool(&pool.name)),
+    }
+}

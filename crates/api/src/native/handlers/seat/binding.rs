@@ -1,0 +1,154 @@
+//! Handlers for seat types that are bound to a feature of another license server.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
+use quartermaster_core::domain::seat::{SeatCommand, bound_queue};
+use quartermaster_core::domain::state::State;
+use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_types::duration::rough;
+
+use crate::native::handlers::{Call, Result, done, seat};
+use crate::native::schema;
+use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::submit::needs_upgrade;
+
+/// A job that the server has not listed for this long is probably listed under another host name.
+const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
+
+pub(in crate::native) async fn bind(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewSeatBinding>().await?;
+    check_upgraded(call)?;
+    let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
+    let seat_type = call.path_param(0).into();
+    let command = match request.reservations {
+        Some(names) if call.view().state.rules.needs_seat_evidence() => {
+            let reservations = names.iter().map(|name| name.trim().into()).collect();
+            SeatCommand::BindReserved { seat_type, binding, reservations }
+        }
+        Some(names) if !names.is_empty() => return Err(needs_upgrade("using a server's reservations").into()),
+        Some(_) | None => SeatCommand::Bind { seat_type, binding },
+    };
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    seat::one(&reply.view.state, call.path_param(0))
+}
+
+pub(in crate::native) async fn unbind(call: &mut Call) -> Result {
+    call.no_body().await?;
+    check_upgraded(call)?;
+    let command = SeatCommand::Unbind { seat_type: call.path_param(0).into() };
+    call.submit(Command::Seat(command), b"").await.map(|_| done())
+}
+
+fn check_upgraded(call: &Call) -> Result<()> {
+    if call.view().state.rules.has_seat_bindings() { Ok(()) } else { Err(needs_upgrade("binding seat types").into()) }
+}
+
+/// Converts a binding to its API form.
+pub(in crate::native) fn shown(state: &State, seat_type: &Name, bound: &BoundType) -> schema::SeatBinding {
+    let now = state.now;
+    let evidence = state.seats.evidence.types.get(seat_type).cloned().unwrap_or_default();
+    schema::SeatBinding {
+        source: bound.binding.source.to_string(),
+        feature: bound.binding.feature.to_string(),
+        spare: bound.binding.spare,
+        outside: bound.count.map(|count| count.outside),
+        unmatched: bound.count.map(|count| count.unmatched),
+        read_at: bound.count.map(|count| count.at.into()),
+        age_ms: bound.count.map(|count| now.0.saturating_sub(count.at.0)),
+        stale: bound.current(now).is_none(),
+        reservations: evidence.usable.iter().map(ToString::to_string).collect(),
+        reserved: evidence.reserved,
+        queued: evidence.queued,
+        withheld: evidence.withheld,
+    }
+}
+
+/// Returns the holders of a source's bound features, or `None` if it has none. Other hosts never enter the log.
+pub(in crate::native) fn holders(
+    state: &State,
+    source: &str,
+    mut all: schema::SourceHolders,
+) -> Option<Box<Holders>> {
+    let features = state.seats.bindings.of_source(source).map(|(_, bound)| {
+        let hosts = all.hosts.remove(bound.binding.feature.as_str()).unwrap_or_default();
+        (bound.binding.feature.clone(), hosts.into_iter().map(|(host, seats)| (Name::from(host), seats)).collect())
+    });
+    let hosts: Vec<_> = features.collect();
+    (!hosts.is_empty()).then(|| Box::new(Holders { interval_ms: all.interval_ms, hosts }))
+}
+
+/// Returns items for at most `limit` bound types that grant nothing, plus one that summarizes the rest.
+pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+    let warning = |text: String| item(Severity::Warn, Topic::Seats, "seats_paused", text);
+    let mut paused = state.seats.bindings.types.iter().filter_map(|(name, bound)| {
+        let Binding { source, feature, spare } = &bound.binding;
+        let (why, step) = match (bound.count, bound.current(state.now)) {
+            (None, _) => ("has not been read yet".to_owned(), "check the feature's name and the source's agent"),
+            (Some(count), None) => {
+                let age = rough(state.now.seconds().saturating_sub(count.at.seconds()));
+                (format!("has not been read for {age}"), "run `source check` on the agent's machine")
+            }
+            (_, Some(count)) if count.issued <= *spare => {
+                (format!("has {} issued and {spare} spare", count.issued), "bind the type with fewer spare seats")
+            }
+            _ => return None,
+        };
+        let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {why}");
+        Some(warning(text).next(step, &with_name("source show", source, "")).about(name))
+    });
+    let mut items: Vec<AttentionItem> = paused.by_ref().take(limit).collect();
+    let more = Some(paused.count()).filter(|more| *more > 0);
+    items.extend(more.map(|more| warning(format!("{more} more items like this")).next("see all types", "seat list")));
+    items.extend(unmatched(state).take(limit));
+    items.extend(oversized(state).take(limit));
+    items
+}
+
+/// Returns a warning for each type with jobs that the server has never listed.
+fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
+    let seats = &state.seats;
+    let mut by_type: BTreeMap<&Name, (u64, &Name)> = BTreeMap::new();
+    for (id, evidence) in seats.evidence.sessions.iter().filter(|(_, evidence)| !evidence.is_confirmed) {
+        let session = &seats.sessions[id];
+        let count = seats.bindings.types.get(&session.seat_type).and_then(|bound| bound.current(state.now));
+        if count.is_some_and(|count| session.since.plus_ms(MAX_UNMATCHED_MS) <= count.at) {
+            by_type.entry(&session.seat_type).or_insert((0, &session.client)).0 += evidence.weight.seats();
+        }
+    }
+
+    by_type.into_iter().map(|(name, (count, client))| {
+        let count = schema::amount_text(count, "seats");
+        let text = format!(
+            "seat type {name} may count {count} twice: the server does not list the hosts of jobs such as {client:?}"
+        );
+        let step = "compare the server's hosts with the jobs' client names";
+        item(Severity::Warn, Topic::Seats, "seats_unmatched", text)
+            .next(step, &with_name("source holders", name, ""))
+            .about(name)
+    })
+}
+
+/// Returns a warning for each type with a request that would not fit even on an idle server.
+fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
+    let seats = &state.seats;
+    seats.evidence.types.keys().filter_map(|name| {
+        seats.bindings.types.get(name)?.current(state.now)?;
+        let capacity = bound_queue::capacity(seats, name);
+        let mut requests = bound_queue::first_of_each_size(seats, name);
+        let entry = requests.find(|entry| entry.need.least > capacity(&entry.principals))?;
+
+        let text = format!(
+            "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; smaller \
+             jobs pass it",
+            entry.need.least,
+            capacity(&entry.principals),
+        );
+        let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
+        let warning = item(Severity::Warn, Topic::Seats, "seat_request_too_large", text);
+        Some(warning.next(step, &with_name("source holders", name, "")).about(name))
+    })
+}

@@ -1,0 +1,220 @@
+//! Handlers for seat types: their licenses, rules, reservations, queues and history.
+
+pub(crate) mod binding;
+pub(crate) mod proof;
+pub(crate) mod session;
+pub(super) mod wait;
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{Map, Name, Set};
+use quartermaster_core::domain::seat::history::SeatDay;
+use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
+use quartermaster_core::domain::seat::{SeatCommand, proofs};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::day_state;
+use quartermaster_core::projection::seats::{self, TypeView};
+use quartermaster_core::projection::statement::Period;
+use quartermaster_presentation::convert::seat_rules as rules;
+use quartermaster_presentation::refusal_messages::truncate;
+
+use super::account::list_after;
+use super::accounting::period;
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, missing};
+use crate::auth::AuthError;
+use crate::condition::etag;
+use crate::native::schema;
+use crate::response::Response;
+
+/// The default number of days of history: one month.
+const DEFAULT_DAYS: u32 = 31;
+
+pub(in crate::native) fn list_types(call: &Call) -> Result {
+    may_see(call)?;
+    list::response(call, Some(call.view().state.seats.types.len()), |view, after, limit| {
+        let names = view.state.seats.types.range::<_, str>(list_after(after)).map(|(name, _)| name);
+        let types =
+            names.map(|name| (name.clone(), seats::of_type(&view.state, name).map(|found| kind(&view.state, &found))));
+        Rows::collect(types, limit)
+    })
+}
+
+pub(in crate::native) fn get_type(call: &Call) -> Result {
+    may_see(call)?;
+    one(&call.view().state, call.path_param(0))
+}
+
+/// Checks that the caller may view the cluster or take seats, either of which allows seeing the seat types.
+pub(super) fn may_see(call: &Call) -> Result<()> {
+    let caller = call.caller();
+    if caller.may(Right::View) || caller.may(Right::TakeSeats) {
+        return Ok(());
+    }
+    Err(AuthError::Forbidden { needs: Right::TakeSeats }.into())
+}
+
+fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
+    let (kind, tally) = (view.seat_type, view.tally);
+    schema::SeatType {
+        product: kind.name.to_string(),
+        description: kind.description.to_string(),
+        count: kind.count,
+        used: view.used,
+        free: view.free,
+        kept: tally.held_back,
+        borrowed: tally.borrowed,
+        proofs_without_seat: Some(proofs::without_seat(state, &kind.name)).filter(|proofs| *proofs > 0),
+        waiting: tally.waiting,
+        estimate_ms: view.estimate_ms,
+        workers: kind.workers,
+        used_workers: tally.workers,
+        free_workers: view.free_workers,
+        can_choose_workers: kind.can_choose_workers,
+        fixed_workers: (!kind.can_choose_workers).then(|| kind.fixed_workers()),
+        audited: kind.audited,
+        audit_threshold_bytes: kind.audit_threshold_bytes,
+        expires: kind.expires.unless_never(),
+        binding: view.bound.map(|bound| binding::shown(state, &view.seat_type.name, bound)),
+        rules: None,
+        reservations: None,
+        etag: etag(state, Object::SeatType(&kind.name)),
+    }
+}
+
+fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
+    seats::of_type(state, name).ok_or_else(|| missing("seat type", name))
+}
+
+pub(super) fn one(state: &State, name: &str) -> Result {
+    let view = known(state, name)?;
+    let mut converted = kind(state, &view);
+    converted.rules = Some(rules(&state.seats.rules_of(name)));
+    let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
+        schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
+    });
+    converted.reservations = Some(reservations.collect());
+    Ok(Response::ok(&converted).with_etag(converted.etag.as_ref()))
+}
+
+fn principal(text: &str) -> Result<Principal> {
+    Principal::parse(text)
+        .ok_or_else(|| bad_body(format!("expected user:NAME or group:NAME, not {:?}", truncate(text))))
+}
+
+fn principals(texts: &[String]) -> Result<Set<Principal>> {
+    texts.iter().map(|text| principal(text)).collect()
+}
+
+pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
+    let name = call.path_param(0).to_owned();
+    let (request, body) = call.json::<schema::SeatRulesChanges>().await?;
+    let priority = |(who, priority): (&String, &u8)| Ok((principal(who)?, *priority));
+    let allow = match &request.allow {
+        None => None,
+        Some(None) => Some(None),
+        Some(Some(texts)) => Some(Some(principals(texts)?)),
+    };
+    let changes = ChangeSeatRules {
+        allow,
+        deny: request.deny.as_deref().map(principals).transpose()?,
+        per_user: request.per_user,
+        per_address: request.per_address,
+        priorities: request
+            .priorities
+            .as_ref()
+            .map(|all| all.iter().map(priority).collect::<Result<Map<_, _>>>())
+            .transpose()?,
+        lease_ms: request.lease_ms,
+        place_ms: request.place_ms,
+        borrow_seats: request.borrow_seats,
+        borrow_ms: request.borrow_ms,
+    };
+    let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes) };
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    one(&reply.view.state, &name)
+}
+
+pub(in crate::native) async fn reserve(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewReservation>().await?;
+    let (seat_type, principal) = (call.path_param(0).into(), principal(call.path_param(1))?);
+    let command = SeatCommand::Reserve { seat_type, principal, seats: request.seats };
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    one(&reply.view.state, call.path_param(0))
+}
+
+/// A type's queue in order. The cursor is the last position that was returned.
+pub(in crate::native) fn queue(call: &Call) -> Result {
+    let name = call.path_param(0);
+    may_see(call)?;
+    let seat_type = known(&call.view().state, name)?.seat_type.name.clone();
+    let all = call.caller().may(Right::View);
+    let me = call.caller().actor.user.clone();
+    let total = call.view().state.seats.tally(name).waiting;
+    list::response(call, usize::try_from(total).ok(), move |view, after, limit| {
+        let after: u64 = after.and_then(|after| after.parse().ok()).unwrap_or(0);
+        let later = (1..).zip(seats::queue_entries(&view.state, &seat_type)).filter(|(position, _)| *position > after);
+        let rows = later.map(|(position, found)| {
+            let seat = session::seat(&view.state, &found);
+            (position, (all || *seat.user == *me).then_some(seat))
+        });
+        Rows::collect(rows, limit)
+    })
+}
+
+pub(in crate::native) fn days(call: &Call) -> Result {
+    let name = call.path_param(0);
+    may_see(call)?;
+    let state = &call.view().state;
+    let today = state.calendar.today;
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today);
+    let from = from.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
+    let items: Vec<schema::SeatDay> = seats::days(state, &name.into(), Period { from, to })
+        .map(|(day, stats)| seat_day(state, day, &stats, state.seats.bindings.is_external(name)))
+        .collect();
+    if items.is_empty() {
+        known(state, name)?;
+    }
+    Ok(list::whole(items))
+}
+
+fn seat_day(state: &State, day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
+    schema::SeatDay {
+        day: day.into(),
+        state: Some(day_state::of_measured(state, day, true)),
+        count: stats.count,
+        peak_used: stats.peak_held,
+        peak_seats: is_bound.then_some(stats.peak_workers),
+        peak_workers: stats.peak_workers,
+        peak_waiting: stats.peak_waiting,
+        granted: stats.granted,
+        queued: stats.queued,
+        served: stats.served,
+        unserved: stats.unserved,
+        denied: BTreeMap::from([
+            ("no_seats".into(), stats.no_seats),
+            ("no_workers".into(), stats.no_workers),
+            ("expired".into(), stats.expired),
+            ("by_rule".into(), stats.by_rule),
+        ]),
+        true_denials: stats.true_denials(),
+        ended: BTreeMap::from([
+            ("returned".into(), stats.returned),
+            ("lease_ended".into(), stats.lease_ended),
+            ("taken_away".into(), stats.taken_away),
+        ]),
+        borrowed: stats.borrowed,
+        held_ms: stats.held_ms,
+        waited_ms: stats.waited_ms,
+    }
+}
+
+/// The seat type that a request names, if any.
+pub(super) fn requested_type(name: Option<String>) -> Option<Name> {
+    name.filter(|name| !name.is_empty()).map(Name::from)
+}

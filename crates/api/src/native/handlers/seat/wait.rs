@@ -1,0 +1,85 @@
+//! Long polls for a seat.
+//!
+//! If the node cannot spare the connection, it alternates between two responses. It renews the entry and responds at
+//! once. A client that expects a long poll then asks again immediately, and is told when to return. Early successes
+//! alone would make such a client spin, and errors alone would make version 0.2 give up.
+
+use std::time::Duration;
+
+use quartermaster_core::domain::seat::{QueueEntry, queue};
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::{Consistency, View};
+use tokio::time::timeout;
+
+use crate::native::handlers::{Call, Result, bad_body};
+use crate::shedding;
+use crate::shedding::{Load, Work};
+
+/// Maximum wait for a seat. A long poll gets an extended deadline, which leaves time for the claim.
+const MAX_WAIT_MS: u64 = 20_000;
+/// On a crowded node, clients up to this position keep their connections, so that freed seats are not left idle.
+const MAX_POSITION_WHEN_CROWDED: u64 = 250;
+/// A client is only turned away this soon after its entry was renewed, so that it has most of its lease left.
+const MAX_RENEWAL_AGE_MS: u64 = 5_000;
+
+pub(in crate::native) fn wait_time(wait_ms: u64) -> Result<Duration> {
+    if wait_ms > MAX_WAIT_MS {
+        return Err(bad_body(format!(
+            "wait_ms must be at most {MAX_WAIT_MS}; to wait longer, repeat the request (you keep your queue position)"
+        )));
+    }
+    Ok(Duration::from_millis(wait_ms))
+}
+
+/// Waits until a renewed entry leaves the queue, for at most half of its lease. Local state is enough, because the log
+/// replicates the change to every node.
+pub(in crate::native) async fn wait(call: &Call, view: View, id: u64, wait: Duration) -> Result<View> {
+    // The entry of a dry run exists only in the previewed state.
+    if wait.is_zero() || call.head.dry_run {
+        return Ok(view);
+    }
+
+    let Some(entry) = view.state.seats.queue_entries.get(&id) else { return Ok(view) };
+    if !may_wait(call.head.load, &view.state, entry) {
+        return Ok(view);
+    }
+
+    let lease = Duration::from_millis(view.state.seats.rules_of(&entry.seat_type).place_ms);
+    // Holding the view would keep an old state in memory for each waiting request.
+    drop(view);
+    let _timed_out = timeout(wait.min(lease / 2), call.cx.replica.wait_while_queued(id)).await;
+    Ok(call.cx.replica.view(Consistency::Stale, call.head.deadline).await?)
+}
+
+/// Turns a client away if it may not wait, and its entry has only just been renewed.
+pub(in crate::native) fn admit(call: &Call, wait: Duration) -> Result<()> {
+    if wait.is_zero() || call.head.load == Load::Normal {
+        return Ok(());
+    }
+
+    let state = &call.view().state;
+    let Some(entry) = shedding::own_seat_id(call).and_then(|id| state.seats.queue_entries.get(&id)) else {
+        return Ok(());
+    };
+
+    let lease_ms = state.seats.rules_of(&entry.seat_type).place_ms;
+    let max_age_ms = MAX_RENEWAL_AGE_MS.min(lease_ms / 10);
+    let needs_renewal = entry.ends < state.now.plus_ms(lease_ms - max_age_ms);
+    if needs_renewal || may_wait(call.head.load, state, entry) {
+        return Ok(());
+    }
+
+    // The first few clients return sooner, because a granted seat stays idle until its client does.
+    let position = queue::position(&state.seats, entry);
+    let heartbeat_interval_s = lease_ms / 3 / 1_000;
+    let retry_after_s = heartbeat_interval_s.min(wait.as_secs()).min(position).max(1);
+    Err(shedding::turn_away(&call.cx, &call.head, Work::Waiting, retry_after_s))
+}
+
+fn may_wait(load: Load, state: &State, entry: &QueueEntry) -> bool {
+    match load {
+        Load::Normal => true,
+        Load::Crowded => queue::position(&state.seats, entry) <= MAX_POSITION_WHEN_CROWDED,
+        Load::Reserve | Load::LastReserve => false,
+    }
+}

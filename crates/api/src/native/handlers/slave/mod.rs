@@ -1,0 +1,149 @@
+//! Handlers for slaves and messages.
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::slave::EditSlave;
+use quartermaster_core::domain::slave::spelling::known_as;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::messages::{self, Category, MessageView};
+use quartermaster_core::projection::slave_search::{SlaveFilter, SlaveOrder};
+use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
+
+use super::list::{self, Rows};
+use super::pool::owned;
+use super::{Call, PLAIN, Result, done, missing};
+use crate::auth::AuthError;
+use crate::condition::quoted;
+use crate::error::BadRequest;
+use crate::native::fast_json::write;
+use crate::native::schema;
+use crate::response::Response;
+
+/// The supported sort orders for slaves.
+pub(in crate::native) const ORDERS: [(&str, SlaveOrder); 4] = [
+    ("label", SlaveOrder::Label),
+    ("used", SlaveOrder::Used),
+    ("warnings", SlaveOrder::Warnings),
+    ("last_report", SlaveOrder::LastReport),
+];
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let (state, id) = (&call.view().state, call.path_param(0));
+    let Some(pools) = owned::pools(call) else { return one(state, id) };
+    // The error must not reveal whether a slave exists in another pool.
+    let found = SlaveFilter { within: Some(pools), ..SlaveFilter::default() }.one(state, &known_as(state, id));
+    Ok(respond(state, found.ok_or(AuthError::Forbidden { needs: Right::View })?))
+}
+
+pub(in crate::native) async fn edit(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::SlaveChanges>().await?;
+    let command = EditSlave { slave: call.path_param(0).into(), label: request.label.map(Into::into) };
+    let reply = call.submit(Command::EditSlave(command), &body).await?;
+    one(&reply.view.state, call.path_param(0))
+}
+
+pub(in crate::native) async fn forget(call: &mut Call) -> Result {
+    call.no_body().await?;
+    call.submit(Command::ForgetSlave { slave: call.path_param(0).into() }, b"").await.map(|_| done())
+}
+
+pub(in crate::native) fn get_message(call: &Call) -> Result {
+    let found = messages::message(&call.view().state, call.path_param(0))
+        .ok_or_else(|| missing("message", call.path_param(0)))?;
+    Ok(Response::ok(&message(&found, call.head.flag(PLAIN)?)))
+}
+
+fn one(state: &State, id: &str) -> Result {
+    let found = slaves::slave(state, id).or_else(|| slaves::slave(state, &known_as(state, id)));
+    Ok(respond(state, found.ok_or_else(|| missing("slave", id))?))
+}
+
+fn respond(state: &State, view: SlaveView<'_>) -> Response {
+    let etag = view.slave.version(state).map(quoted);
+    write::slave_reply(&slave(view)).with_etag(etag.as_ref())
+}
+
+/// A slave's label, unless that is its GUID.
+pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
+    Some(slaves::label(state, id)).filter(|label| *label != id).map(str::to_owned)
+}
+
+pub(in crate::native) fn list(call: &Call) -> Result {
+    let param = |name| call.head.param(name).map(Name::from);
+    let state = &call.view().state;
+    let names = call.head.query.iter().filter(|(param, _)| param == "name");
+    let names = names.flat_map(|(_, name)| [name.into(), known_as(state, name)]).collect();
+    let (pool, within) = (param("pool"), owned::pools(call));
+    pool.iter().try_for_each(|pool| owned::check(call, pool))?;
+    let filter = SlaveFilter { pool, status: param("state"), search: list::search(call), names, within };
+    if let Some(sort) = call.head.param("sort").filter(|sort| !sort.is_empty()) {
+        let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
+        let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
+            name: "sort",
+            what: format!(
+                "expected one of {}, with a leading - for reverse order",
+                ORDERS.map(|(name, _)| name).join(", ")
+            ),
+        })?;
+        let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
+        return Ok(list::top(first.into_iter().map(slave), total));
+    }
+    let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
+    let total = (all && filter.within.is_none()).then(|| state.slaves.len());
+    list::response(call, total, move |view, after, limit| {
+        Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
+    })
+}
+
+fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
+    let slave = view.slave;
+    schema::QuickSlave {
+        slave: slave.id.clone(),
+        label: slave.label.clone(),
+        state: view.status.name(),
+        used_bytes: view.used_bytes,
+        warning_count: view.warnings.len() as u64,
+        warning_days: view.warnings.iter().map(|(day, _)| day.to_string()).collect(),
+        in_violation: view.in_violation,
+        pools: view.pools.into_iter().cloned().collect(),
+        pool: view.active_pool.cloned(),
+        used_bytes_by_pool: view.used_by_pool,
+        disallowed_bytes: view.disallowed_bytes,
+        features: view.features,
+        first_report: slave.first_report.to_string(),
+        last_report: slave.last_report.to_string(),
+        silent: view.status == SlaveStatus::Silent,
+        levels: slave.levels.iter().map(|level| (level.name.clone(), level.value)).collect(),
+    }
+}
+
+pub(in crate::native) fn list_messages(call: &Call) -> Result {
+    let is = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
+    let matches = |category: &Category| is("category", category.name()) && is("severity", category.severity());
+    let categories: Vec<Category> = Category::ALL.into_iter().filter(matches).collect();
+    let is_plain = call.head.flag(PLAIN)?;
+    if let Some(limit) = list::sorted(call, "severity")? {
+        let (worst, total) = messages::worst(&call.view().state, &categories, limit);
+        return Ok(list::top(worst.iter().map(|found| message(found, is_plain)), total));
+    }
+    list::response(call, None, move |view, after, limit| {
+        let later = messages::messages_after(&view.state, &categories, after);
+        Rows::collect(later.map(|found| (found.id.clone(), Some(message(&found, is_plain)))), limit)
+    })
+}
+
+fn message(view: &MessageView, is_plain: bool) -> schema::Message {
+    let named = |name: &Name| (!name.is_empty()).then(|| name.to_string());
+    schema::Message {
+        id: view.id.clone(),
+        category: view.category.name().into(),
+        severity: view.category.severity().into(),
+        text: if is_plain { &view.plain } else { &view.description }.clone(),
+        created: view.created.into(),
+        pool: named(&view.pool),
+        slave: named(&view.slave),
+        stack: named(&view.stack),
+        license: view.license.as_ref().map(|id| hex(id)),
+    }
+}

@@ -1,0 +1,130 @@
+//! Lists the features of sources, and their holders.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::source::survey::{Holding, holders_of};
+use quartermaster_core::domain::source::{Meter, Source};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::sources::{current, has_features};
+
+use crate::native::handlers::list::Rows;
+use crate::native::handlers::{Call, Result, list, missing};
+use crate::native::schema;
+use crate::submit::needs_upgrade;
+
+struct Feature<'a> {
+    source_name: &'a Name,
+    source: &'a Source,
+    meter: &'a Meter,
+    seat_type: Option<&'a Name>,
+}
+
+/// Returns the features that the query selects. `feature` may also be the name of a bound seat type.
+fn selected<'a>(call: &Call, state: &'a State) -> Result<Vec<Feature<'a>>> {
+    let [only_source, only_feature] =
+        ["source", "feature"].map(|name| call.head.param(name).filter(|value| !value.is_empty()));
+    if let Some(name) = only_source.filter(|name| !state.sources.contains_key(*name)) {
+        return Err(missing("source", name));
+    }
+
+    let mut all = Vec::new();
+    for (source_name, source) in &state.sources {
+        if !has_features(source) || only_source.is_some_and(|name| name != source_name) {
+            continue;
+        }
+        let bound: BTreeMap<_, _> =
+            state.seats.bindings.of_source(source_name).map(|(name, bound)| (&bound.binding.feature, name)).collect();
+        all.extend(source.description.meters.iter().map(|meter| Feature {
+            source_name,
+            source,
+            meter,
+            seat_type: bound.get(&meter.name).copied(),
+        }));
+    }
+
+    let Some(name) = only_feature else { return Ok(all) };
+    let is_feature = all.iter().any(|one| one.meter.name == name);
+    all.retain(|one| if is_feature { one.meter.name == name } else { one.seat_type.is_some_and(|its| its == name) });
+    if all.is_empty() { Err(missing("feature", name)) } else { Ok(all) }
+}
+
+/// Responds with a page of rows. Their order changes with each reading, so the cursor is only a position.
+fn page<T: serde::Serialize + Clone + Send + Sync + 'static>(call: &Call, rows: Vec<T>) -> Result {
+    list::response(call, Some(rows.len()), move |_, after, limit| {
+        let skipped = after.and_then(|after| after.parse().ok()).unwrap_or(0);
+        Rows::collect(rows.iter().enumerate().skip(skipped).map(|(at, row)| (at as u64 + 1, Some(row.clone()))), limit)
+    })
+}
+
+/// Lists features, the fullest first.
+pub(in crate::native) fn features(call: &Call) -> Result {
+    let state = &call.view().state;
+    let search = list::search(call);
+    let mut rows = Vec::new();
+    for Feature { source_name, source, meter, seat_type } in selected(call, state)? {
+        if ![&meter.name, source_name].into_iter().chain(seat_type).any(|text| search.is_in(text)) {
+            continue;
+        }
+        // A feature that the last reading lacks may be on a server that is down.
+        let read_at = source.series.get(&meter.name).map(|series| series.at);
+        let used = current(source, meter, state.now).filter(|_| read_at == source.read);
+        let sum = |holding| {
+            let holders =
+                holders_of(&source.survey.holders, &meter.name).filter(|(holder, _)| holder.holding == holding);
+            let is_known = used.is_some() && source.survey.values.contains_key(&meter.name);
+            is_known.then(|| holders.map(|(_, seats)| seats).fold(0, u64::saturating_add))
+        };
+        rows.push(schema::SourceFeature {
+            source: source_name.to_string(),
+            feature: meter.name.to_string(),
+            issued: meter.limit,
+            used,
+            reserved: sum(Holding::Reserved),
+            queued: sum(Holding::Queued),
+            seat_type: seat_type.map(ToString::to_string),
+            read_at: read_at.map(Into::into),
+        });
+    }
+
+    rows.sort_by_key(|row| {
+        let taken: u128 = [row.used, row.reserved, row.queued].into_iter().flatten().map(u128::from).sum();
+        Reverse((taken * 1_000_000 / u128::from(row.issued.unwrap_or(u64::MAX).max(1)), row.used))
+    });
+    page(call, rows)
+}
+
+/// Lists holders, the largest first.
+pub(in crate::native) fn holders(call: &Call) -> Result {
+    let state = &call.view().state;
+    if !state.rules.has_surveys() {
+        return Err(needs_upgrade("listing the holders of features").into());
+    }
+
+    let search = list::search(call);
+    let mut rows = Vec::new();
+    for Feature { source_name, source, meter, .. } in selected(call, state)? {
+        for (holder, seats) in holders_of(&source.survey.holders, &meter.name) {
+            if ![&holder.name, &holder.user, &meter.name].iter().any(|text| search.is_in(text)) {
+                continue;
+            }
+            let state = match holder.holding {
+                Holding::CheckedOut => schema::Holding::CheckedOut,
+                Holding::Reserved => schema::Holding::Reserved,
+                Holding::Queued => schema::Holding::Queued,
+            };
+            let [name, user, since] = [&holder.name, &holder.user, &holder.since].map(ToString::to_string);
+            rows.push(schema::SourceHolder {
+                source: source_name.to_string(),
+                feature: meter.name.to_string(),
+                holder: schema::FeatureHolder { state, seats, name, user, since },
+                read_at: source.survey.began.into(),
+            });
+        }
+    }
+
+    rows.sort_by_key(|row| Reverse(row.holder.seats));
+    page(call, rows)
+}

@@ -1,0 +1,327 @@
+//! Handlers for sources, which are other license servers that agents monitor.
+
+pub(super) mod attention;
+pub(crate) mod feature;
+pub(super) mod survey;
+pub(super) mod verdict;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::scope::own_source;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::pattern;
+use quartermaster_core::domain::source::verdict::Verdict;
+use quartermaster_core::domain::source::{
+    Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
+};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Day, Moment, NEVER};
+use quartermaster_core::projection::demand::Records;
+use quartermaster_core::projection::source_sharing::{Held, copies};
+use quartermaster_core::projection::sources::{current, expiries, meter_named, state_of};
+use quartermaster_core::projection::statement::Period;
+use quartermaster_presentation::refusal_messages;
+use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::Consistency;
+
+use super::accounting::period;
+use super::list::{self, Rows};
+use super::seat::binding;
+use super::{Call, Result, bad_body, done, missing};
+use crate::native::schema;
+use crate::native::schema::{SourceKind, SourceProblem};
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// The default number of days of history.
+const DEFAULT_DAYS: u32 = 30;
+/// Maximum size of a reading. It must fit 5,000 features with their renewals and holders.
+const MAX_READING_BYTES: usize = 16 << 20;
+
+pub(in crate::native) async fn report(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, MAX_READING_BYTES).await?;
+    let mut report: schema::SourceReading = schema::read(&body)?;
+    if report.survey.is_some() && report.holders.is_none() {
+        return Err(bad_body("a reading with `survey` must also contain `holders`"));
+    }
+    let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
+    if !is_survey {
+        report = report.without_survey();
+    }
+    if report.kind == SourceKind::Other {
+        return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
+    }
+    let description = match (&report.licenses, &report.meters, report.problem) {
+        (Some(licenses), Some(meters), _) => Some(description(licenses, meters)),
+        (None, None, Some(_)) => None,
+        _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
+    };
+    let has_verdicts = upgraded(call)?.rules.has_source_verdicts();
+    if !has_verdicts {
+        report = report.without_verdict();
+    }
+    if let Some(refusal) = refuse_other_source(call).await? {
+        return Ok(refusal);
+    }
+    let (source, state) = (Name::from(call.path_param(0)), &call.view().state);
+    let known = state.sources.get(&source);
+    let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
+    let reading = Reading {
+        kind: report.kind.as_str().into(),
+        day: report.day.map(|day| Day(u32::try_from(day.0.to_epoch_days()).unwrap_or(0))),
+        values: values.collect(),
+        problem: report.problem.map_or("", SourceProblem::as_str).into(),
+    };
+    if is_survey {
+        return survey::submit(call, report, &description.unwrap_or_default(), reading, &body).await;
+    }
+
+    let description = description.filter(|new| known.is_none_or(|known| *known.description != *new)).map(Arc::new);
+    // A failed read says nothing about the server, so it keeps the previous verdict.
+    let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
+    let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
+    let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
+    let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
+    let command = match (holders, verdict.map(Arc::new)) {
+        (Some(holders), verdict) => SourceCommand::Count { source, description, reading, verdict, holders },
+        (None, Some(verdict)) => SourceCommand::Assess { source, description, reading, verdict },
+        (None, None) => SourceCommand::Report { source, description, reading },
+    };
+    call.submit(Command::Source(command), &body).await.map(|_| done())
+}
+
+/// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
+/// journal record every minute.
+async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
+    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.path_param(0)));
+    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).map(|own| pattern::written(own));
+    if other(&call.view().state).is_none() {
+        return Ok(None);
+    }
+    // The binding may just have been corrected on another node.
+    let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+    let Some(own) = other(&fresh.state) else { return Ok(None) };
+    // Released agents expect the same code as for the corresponding refusal.
+    let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
+    let error = schema::ErrorDetail {
+        code: numbers.code().into(),
+        message: format!("this user is bound to {} and cannot report on source {}", truncate(&own), truncate(&asked)),
+        numbers: numbers.numbers(),
+        hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
+        done: schema::Done::No,
+    };
+    Ok(Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
+}
+
+pub(in crate::native) async fn forget(call: &mut Call) -> Result {
+    call.no_body().await?;
+    upgraded(call)?;
+    call.submit(Command::Source(SourceCommand::Forget { source: call.path_param(0).into() }), b"").await.map(|_| done())
+}
+
+fn upgraded(call: &Call) -> Result<&State> {
+    let state = &*call.view().state;
+    if !state.rules.has_sources() { Err(needs_upgrade("using sources").into()) } else { Ok(state) }
+}
+
+fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter]) -> Description {
+    let license = |one: &schema::SourceLicense| SourceLicense {
+        id: one.id.as_str().into(),
+        label: one.label.as_str().into(),
+        kind: one.kind.as_str().into(),
+        starts: one.starts.map_or(Moment(0), |time| Moment(time.millis())),
+        expires: one.expires.map_or(NEVER, |time| Moment(time.millis())),
+        meter: one.meter.as_str().into(),
+        amount: one.amount,
+        unit: one.unit.as_str().into(),
+    };
+    let meter = |one: &schema::SourceMeter| Meter {
+        name: one.name.as_str().into(),
+        unit: one.unit.as_str().into(),
+        daily: one.daily,
+        limit: one.limit,
+    };
+    let mut all =
+        Description { licenses: licenses.iter().map(license).collect(), meters: meters.iter().map(meter).collect() };
+    // Sort, so that a different order does not count as a change.
+    all.licenses.sort_by(|one, other| one.id.cmp(&other.id));
+    all.meters.sort_by(|one, other| one.name.cmp(&other.name));
+    all
+}
+
+pub(in crate::native) fn list(call: &Call) -> Result {
+    let search = list::search(call);
+    let total = search.is_empty().then(|| call.view().state.sources.len());
+    list::response(call, total, move |view, after, limit| {
+        let later = view.state.sources.iter().filter(|(name, _)| after.is_none_or(|after| name.as_str() > after));
+        Rows::collect(
+            later.map(|(name, one)| (name, search.is_in(name).then(|| source(name, one, view.state.now)))),
+            limit,
+        )
+    })
+}
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    Ok(Response::ok(&source(call.path_param(0), named(call)?, call.view().state.now)))
+}
+
+fn named(call: &Call) -> Result<&Source> {
+    call.view()
+        .state
+        .sources
+        .get(call.path_param(0))
+        .map(Arc::as_ref)
+        .ok_or_else(|| missing("source", call.path_param(0)))
+}
+
+pub(in crate::native) fn days(call: &Call) -> Result {
+    let source = named(call)?;
+    let state = &call.view().state;
+    let (from, to) = period::bounds(call)?;
+    let from = from.unwrap_or(state.calendar.today.back(DEFAULT_DAYS - 1));
+    let to = to.unwrap_or(Day(u32::MAX));
+    let wanted = from..=to;
+    let records = Records::new(state, Period { from, to });
+
+    let mut rows = Vec::new();
+    for (name, series) in &source.series {
+        if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {
+            continue;
+        }
+        let unit = meter_named(source, name).map_or("", |meter| &meter.unit);
+        rows.extend(series.days.iter().filter(|one| wanted.contains(&one.day)).map(|one| schema::SourceDay {
+            day: one.day.into(),
+            meter: name.to_string(),
+            unit: unit.to_owned(),
+            state: Some(records.state(state, one.day, |record| record.watched.contains(call.path_param(0)))),
+            used: one.used,
+            limit: one.limit,
+            estimated: source.verdict.estimated.contains(name),
+        }));
+    }
+    let total = rows.len();
+    Ok(list::top(rows.into_iter(), total))
+}
+
+/// Lists the licenses of all sources. A license that several sources share is listed once.
+pub(in crate::native) fn licenses(call: &Call) -> Result {
+    let total = watched(&call.view().state).len();
+    list::response(call, Some(total), |view, after, limit| {
+        let later = watched(&view.state).into_iter().filter(|(key, _)| after.is_none_or(|after| key.as_str() > after));
+        Rows::collect(later.map(|(key, copies)| (key, Some(watched_license(&copies, view.state.now)))), limit)
+    })
+}
+
+/// Returns the copies of each license by their cursor, which is the license's id, followed by the first of their sources
+/// if an earlier source has another license with that id.
+pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
+    let mut all = BTreeMap::new();
+    for copies in copies(state) {
+        let (name, _, SourceLicense { id, .. }) = copies[0];
+        // No id has this control character, so the keys are unique.
+        let key = if all.contains_key(id.as_str()) { format!("{id}\u{1}{name}") } else { id.to_string() };
+        all.insert(key, copies);
+    }
+    all
+}
+
+fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
+    let mut one = schema::WatchedLicense {
+        license: license(copies[0].2),
+        sources: Vec::new(),
+        used: Some(0),
+        limit: None,
+        estimated: false,
+    };
+    for (name, source, own) in copies {
+        let meter = meter_named(source, &own.meter).filter(|_| (own.starts..own.expires).contains(&now));
+        let used = meter.and_then(|meter| current(source, meter, now));
+        one.sources.push(name.to_string());
+        one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
+        one.estimated |= source.verdict.estimated.contains(&own.meter);
+        one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
+    }
+    one
+}
+
+fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
+    let with_value = |one: &Meter| {
+        let series = source.series.get(&one.name);
+        schema::SourceMeter { used: series.map(|it| it.latest), read_at: series.map(|it| it.at.into()), ..meter(one) }
+    };
+    schema::Source {
+        name: name.to_owned(),
+        kind: source.kind.as_str().into(),
+        state: state_of(source, now),
+        problem: problem(&source.problem),
+        tried_at: source.tried.into(),
+        read_at: source.read.map(Into::into),
+        next_expiry: expiries(source, now).map(|license| license.expires).min().map(Into::into),
+        licenses: source.description.licenses.iter().map(license).collect(),
+        meters: source.description.meters.iter().map(with_value).collect(),
+        verdict: (*source.verdict != Verdict::default()).then(|| verdict::shown(&source.verdict)),
+    }
+}
+
+fn problem(word: &str) -> Option<SourceProblem> {
+    (!word.is_empty()).then(|| word.into())
+}
+
+fn license(license: &SourceLicense) -> schema::SourceLicense {
+    schema::SourceLicense {
+        id: license.id.to_string(),
+        label: license.label.to_string(),
+        kind: license.kind.to_string(),
+        starts: (license.starts > Moment(0)).then(|| license.starts.into()),
+        expires: license.expires.unless_never(),
+        meter: license.meter.to_string(),
+        amount: license.amount,
+        unit: license.unit.to_string(),
+    }
+}
+
+fn meter(Meter { name, unit, daily, limit }: &Meter) -> schema::SourceMeter {
+    let (name, unit) = (name.to_string(), unit.to_string());
+    schema::SourceMeter { name, unit, daily: *daily, limit: *limit, used: None, read_at: None }
+}
+
+/// Converts a source event to its API form.
+pub(in crate::native) fn event(event: SourceEvent) -> schema::Event {
+    let source = event.source().to_string();
+    match event {
+        SourceEvent::Described { description, .. } => schema::Event::SourceDescribed {
+            source,
+            licenses: description.licenses.iter().map(license).collect(),
+            meters: description.meters.iter().map(meter).collect(),
+        },
+        SourceEvent::Read { reading, .. } => schema::Event::SourceRead {
+            source,
+            day: reading.day.map(Into::into),
+            problem: (!reading.problem.is_empty()).then(|| reading.problem.to_string()),
+            values: reading.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
+        },
+        SourceEvent::Assessed { verdict, .. } => {
+            schema::Event::SourceAssessed { source, verdict: verdict::shown(&verdict) }
+        }
+        SourceEvent::Amended { amendment, .. } => schema::Event::SourceAmended {
+            source,
+            licenses: amendment.put.licenses.iter().map(license).collect(),
+            meters: amendment.put.meters.iter().map(meter).collect(),
+            removed_licenses: amendment.removed_licenses.into_iter().map(String::from).collect(),
+            removed_meters: amendment.removed_meters.into_iter().map(String::from).collect(),
+        },
+        SourceEvent::Surveyed { changes, .. } => schema::Event::SourceRead {
+            source,
+            day: changes.reading.day.map(Into::into),
+            problem: None,
+            values: changes.values.into_iter().filter_map(|(meter, value)| Some((meter.into(), value?))).collect(),
+        },
+        SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
+    }
+}

@@ -1,0 +1,120 @@
+//! Stores a successful run of a source's status program.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::binding::UNIT;
+use quartermaster_core::domain::source::amendment::Observed;
+use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, MAX_HOLDERS_PER_SOURCE, Survey};
+use quartermaster_core::domain::source::verdict::MAX_VERDICT_ITEMS;
+use quartermaster_core::domain::source::{Description, MAX_METERS_PER_SOURCE, Reading, SourceCommand};
+
+use super::verdict;
+use crate::native::handlers::{Call, Result, bad_body, done};
+use crate::native::schema;
+use crate::native::schema::{FeatureHolder, Severity, SourceMessage, SourceSurvey};
+
+/// Submits the description if it has changed, and then the values and holders. They are separate records, because the
+/// first is kept forever, and the second may contain user names.
+pub(in crate::native) async fn submit(
+    call: &mut Call,
+    report: schema::SourceReading,
+    description: &Description,
+    mut reading: Reading,
+    body: &[u8],
+) -> Result {
+    let source = Name::from(call.path_param(0));
+    let state = Arc::clone(&call.view().state);
+    let known = state.sources.get(&source).cloned().unwrap_or_default();
+    let hosts = report.holders.ok_or_else(|| bad_body("`holders` is missing"))?;
+    let interval_ms = hosts.interval_ms;
+    let details = report.survey.unwrap_or_else(|| of_older_agent(hosts));
+
+    let observed = Observed {
+        description,
+        counted: reading.values.iter().map(|(name, _)| name).collect(),
+        bound: state.seats.bindings.of_source(&source).map(|(_, bound)| &bound.binding.feature).collect(),
+        has_all_dates: !details.partial && !details.lacks_dates,
+    };
+    let (merged, omitted) = observed.merged_with(&known, state.now);
+    let bound = description.meters.iter().filter(|meter| meter.unit == UNIT && observed.bound.contains(&meter.name));
+    let issued = bound.map(|meter| (meter.name.clone(), meter.limit.unwrap_or(u64::MAX))).collect();
+    let survey = Survey { interval_ms, age_ms: details.age_ms, issued, holders: holders(&details, &observed.bound)? };
+    survey.check()?;
+    reading.values.retain(|(name, _)| merged.meters.binary_search_by(|meter| meter.name.cmp(name)).is_ok());
+
+    let mut verdict = report.verdict.unwrap_or_default();
+    if omitted > 0 || survey.holders.len() == MAX_HOLDERS_PER_SOURCE {
+        let text = format!(
+            "a source is limited to {MAX_METERS_PER_SOURCE} features and {MAX_HOLDERS_PER_SOURCE} holders, so some are not monitored: split it with `features`"
+        );
+        verdict.messages.truncate(MAX_VERDICT_ITEMS - 1);
+        verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
+    }
+    let verdict = Some(verdict::stored(verdict)).filter(|new| *new != *known.verdict).map(Arc::new);
+    let must_amend = merged != *known.description && !survey.is_outdated(&state, &source);
+    drop((state, known));
+
+    let mut amended = Ok(());
+    if must_amend {
+        let command = Command::Source(SourceCommand::Amend { source: source.clone(), description: Arc::new(merged) });
+        amended = crate::submit(&call.cx, &call.head, &call.caller().actor, None, &command).await.map(drop);
+    }
+    // Bound features are counted even if the description exceeds a limit of the cluster.
+    if amended.is_ok() || !survey.issued.is_empty() {
+        call.submit(
+            Command::Source(SourceCommand::Survey { source, reading, verdict, survey: Box::new(survey) }),
+            body,
+        )
+        .await?;
+    }
+    amended.map(|()| done())
+}
+
+/// Version 0.4 sends only hosts. Its program is assumed to have taken a sixth of the interval, or 5 seconds by default.
+fn of_older_agent(all: schema::SourceHolders) -> SourceSurvey {
+    let holder =
+        |(name, seats)| FeatureHolder { state: schema::Holding::CheckedOut, name, seats, ..FeatureHolder::default() };
+    let holders = all.hosts.into_iter().map(|(feature, hosts)| (feature, hosts.into_iter().map(holder).collect()));
+    SourceSurvey { age_ms: all.interval_ms / 6, holders: holders.collect(), ..SourceSurvey::default() }
+}
+
+/// Returns as many holders as a source can have. A checkout that is left out is still part of its feature's value, but a
+/// reservation is not, so reservations come first.
+fn holders(survey: &SourceSurvey, bound: &BTreeSet<&Name>) -> Result<Holders> {
+    let mut all = Vec::new();
+    for (feature, holders) in &survey.holders {
+        let feature = Name::from(feature);
+        for FeatureHolder { state, seats, name, user, since } in holders {
+            let holding = match state {
+                schema::Holding::CheckedOut => Holding::CheckedOut,
+                schema::Holding::Reserved => Holding::Reserved,
+                schema::Holding::Queued => Holding::Queued,
+                schema::Holding::Other => {
+                    return Err(bad_body(format!(
+                        "a holder's state must be one of {}",
+                        schema::Holding::WORDS.join(", ")
+                    )));
+                }
+            };
+            all.push((
+                feature.clone(),
+                Holder { holding, name: name.into(), user: user.into(), since: since.into() },
+                *seats,
+            ));
+        }
+    }
+    all.sort_by_key(|(feature, holder, _)| (!bound.contains(feature), holder.holding == Holding::CheckedOut));
+
+    let mut kept = Holders::new();
+    for (feature, holder, seats) in all {
+        let sum = kept.entry((feature, holder)).or_default();
+        *sum = sum.saturating_add(seats);
+        if kept.len() == MAX_HOLDERS_PER_SOURCE {
+            break;
+        }
+    }
+    Ok(kept)
+}

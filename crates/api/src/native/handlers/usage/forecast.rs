@@ -1,0 +1,60 @@
+//! `GET /forecast`: describes in plain language when quotas, seats and licenses will run out.
+
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::forecast::{Basis, Item, Quota, forecast};
+use quartermaster_types::quantity::{exact, human};
+
+use crate::native::handlers::{Call, Result};
+use crate::native::schema;
+use crate::native::schema::ForecastKind;
+use crate::response::Response;
+
+pub(in crate::native) fn get(call: &Call) -> Result {
+    let (state, usage) = (&call.view().state, &call.view().usage);
+    let items = forecast(state, usage).into_iter().map(|found| item(found, state.now)).collect();
+    Ok(Response::ok(&schema::Forecast { day_ends_at: state.calendar.ends.into(), items }))
+}
+
+pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
+    let left = span(at.0.saturating_sub(now.0));
+    let used_up = |what: &str, quota: Quota| {
+        let [used, pace] = [quota.used_bytes, quota.bytes_per_hour].map(human);
+        let quota = exact(quota.quota_bytes);
+        format!(
+            "{what} {name} has used {used} of {quota} today, and at {pace} per hour the remaining quota will last \
+            {left}."
+        )
+    };
+    let (kind, text) = match basis {
+        Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
+        Basis::Pool(quota) => (ForecastKind::Pool, used_up("Pool", quota)),
+        Basis::Warnings { count, limit, days_over } => (
+            ForecastKind::Warnings,
+            format!(
+                "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps exceeding \
+                     its quota on {days_over} of every 7 days."
+            ),
+        ),
+        Basis::NoSeats { count, waiting } => {
+            (ForecastKind::Seats, format!("No seat of {name} is free: {count} licensed, {waiting} waiting."))
+        }
+        Basis::Seats { count, peak, peak_before } => (
+            ForecastKind::Seats,
+            format!(
+                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats. At that rate, seats \
+                 will run out in {left}."
+            ),
+        ),
+        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) expires in {left}.", hex(&id[..4]))),
+    };
+    let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
+    schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
+}
+
+/// Formats a duration in the largest unit that it has at least two of.
+fn span(ms: u64) -> String {
+    let mut units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes")].into_iter();
+    let unit = units.find(|(unit, _)| ms / unit >= 2);
+    unit.map_or_else(|| "less than 2 minutes".to_owned(), |(unit, name)| format!("{} {name}", ms / unit))
+}

@@ -1,0 +1,40 @@
+//! `POST /headroom`: tells a reporter how much of its pools' quotas is left.
+
+use quartermaster_core::domain::event::DayUse;
+use quartermaster_core::domain::name::check_name;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::projection::headroom::Headroom;
+
+use crate::native::handlers::{Call, Result, bad_body, gate};
+use crate::native::schema;
+use crate::native::schema::{MAX_HEADROOM_SLAVES, PoolHeadroom, QuotaState};
+use crate::response::Response;
+
+pub(in crate::native) async fn get(call: &mut Call) -> Result {
+    let (query, _) = call.json_or_none::<schema::HeadroomQuery>().await?;
+    let slaves = query.unwrap_or_default().slaves;
+    if slaves.len() > MAX_HEADROOM_SLAVES {
+        return Err(bad_body(format!("a request can name at most {MAX_HEADROOM_SLAVES} slaves")));
+    }
+    slaves.iter().try_for_each(|slave| check_name("slave", slave))?;
+    let state = &call.view().state;
+    let headroom = Headroom::of(state, &call.caller().actor.user, slaves);
+    let pools = headroom.pools(state).into_iter().map(|(name, DayUse { used_bytes, quota_bytes })| {
+        let gate = Some(gate::view(state, &state.pools.by_name[name]));
+        (
+            name.to_string(),
+            PoolHeadroom { used_bytes, quota_bytes, state: QuotaState::of(used_bytes, quota_bytes), gate },
+        )
+    });
+    let slaves = headroom.slaves.into_iter().map(|(slave, pool)| (slave, pool.map(|pool| pool.name.to_string())));
+    Ok(Response::ok(&schema::Headroom {
+        now: call.cx.replica.now().unwrap_or_default().max(state.now).into(),
+        day: state.calendar.today.into(),
+        day_ends: state.calendar.ends.into(),
+        pools: pools.collect(),
+        slaves: slaves.collect(),
+        patterns: headroom.patterns.into_iter().map(|(pattern, pool)| (pattern, pool.name.to_string())).collect(),
+        denied: headroom.denied,
+        tracks_agents: state.rules.has_gates(),
+    }))
+}

@@ -1,0 +1,281 @@
+//! Handlers for usage history: by hour, or by license day and pool, stack, slave, sourcetype, host, source or index.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::event::DayTotals;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::spelling::known_as;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
+use quartermaster_core::projection::hours::HOURS;
+use quartermaster_core::projection::select::smallest;
+use quartermaster_core::projection::statement::Period;
+use quartermaster_core::projection::{day_state, top, totals};
+
+use crate::error::{ApiError, BadRequest};
+use crate::native::handlers::accounting::period;
+use crate::native::handlers::pool::owned;
+use crate::native::handlers::{Call, Result, date, missing, slave};
+use crate::native::schema;
+use crate::native::schema::DayState;
+use crate::response::Response;
+use crate::submit::needs_upgrade;
+
+/// Maximum number of days in a response.
+const MAX_DAYS: u32 = 400;
+/// The default length of the history, and the distance to the day that a day is compared with.
+const WEEK: u32 = 7;
+/// Maximum number of names per day.
+const MAX_NAMES: u64 = 10_000;
+/// The default number of listed changes or top users.
+const DEFAULT_ROWS: u64 = 10;
+
+/// Usage by day.
+pub(in crate::native) fn days(call: &Call) -> Result {
+    let Period { from, to } = period(call)?;
+    let pools = pools(call)?;
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let limit = limit(call, MAX_NAMES)?;
+    let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
+        By::Stack => name.to_ascii_lowercase().into(),
+        By::Slave => known_as(breakdown.state, name),
+        By::Pool | By::Dimension(_) => name.into(),
+    });
+
+    let kept_from = breakdown.kept_from();
+    let state_of = |day| if day < kept_from { DayState::Unknown } else { day_state::of_volume(breakdown.state, day) };
+    let days =
+        (from.0..=to.0).map(Day).filter_map(|day| one(call, breakdown, (day, state_of(day)), name.as_deref(), limit));
+    Ok(Response::ok(&schema::UsageHistory {
+        from: from.into(),
+        to: to.into(),
+        by: breakdown.by.name().into(),
+        kept_from: Some(kept_from.into()),
+        days: days.collect(),
+        states: period::states(breakdown.state, Period { from, to }, state_of),
+    }))
+}
+
+/// The largest users of a period.
+pub(in crate::native) fn totals(call: &Call) -> Result {
+    let Period { from, to } = period(call)?;
+    let pools = pools(call)?;
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let from = from.max(breakdown.kept_from());
+    let (bytes, largest) = totals::largest(breakdown, Period { from, to }, limit(call, DEFAULT_ROWS)?);
+    let rows = largest.into_iter().map(|(name, used_bytes)| schema::UsageTotal {
+        label: label(breakdown, &name),
+        name,
+        used_bytes,
+        share_permille: u64::try_from(u128::from(used_bytes) * 1_000 / u128::from(bytes.max(1))).unwrap_or_default(),
+    });
+    let by = breakdown.by.name().into();
+    Ok(Response::ok(&schema::UsageTotals { from: from.into(), to: to.into(), by, bytes, rows: rows.collect() }))
+}
+
+/// Parses the `from` and `to` parameters, which default to the last week.
+fn period(call: &Call) -> Result<Period> {
+    let today = call.view().state.calendar.today;
+    let (from, to) = period::bounds(call)?;
+    let to = to.unwrap_or(today).min(today);
+    let from = from.unwrap_or(to.back(WEEK - 1));
+    if from > to || to.0 - from.0 >= MAX_DAYS {
+        return Err(bad("from", "must be between 0 and 400 days before `to`"));
+    }
+    Ok(Period { from, to })
+}
+
+/// Usage by hour.
+pub(in crate::native) fn hours(call: &Call) -> Result {
+    let view = call.view();
+    let hours = view.usage.hours.last(HOURS, &view.state).into_iter().map(|(start, volume)| schema::UsageHour {
+        start: start.into(),
+        bytes: volume.bytes,
+        stacks: volume.stacks.into_iter().map(|(stack, bytes)| (stack.to_string(), bytes)).collect(),
+    });
+    Ok(Response::ok(&schema::UsageHours { hours: hours.collect() }))
+}
+
+/// The largest changes of a day against the same weekday a week before.
+pub(in crate::native) fn changes(call: &Call) -> Result {
+    let (day, pools) = (day(call, 1)?, pools(call)?);
+    let (breakdown, limit) = (breakdown(call, pools.as_deref())?, limit(call, DEFAULT_ROWS)?);
+    let (against, kept_from) = (day.back(WEEK), breakdown.kept_from());
+    let largest = if against < kept_from { Vec::new() } else { breakdown.largest_changes([day, against], limit) };
+    let rows = largest.into_iter().map(|(name, [used_bytes, before_bytes])| schema::UsageChange {
+        label: label(breakdown, &name),
+        name,
+        used_bytes,
+        before_bytes,
+    });
+    let [day, against, kept_from] = [day, against, kept_from].map(Into::into);
+    Ok(Response::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect() }))
+}
+
+/// The largest users of a day.
+pub(in crate::native) fn top(call: &Call) -> Result {
+    let (day, pools) = (day(call, 0)?, pools(call)?);
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let totals = breakdown.totals(day).unwrap_or_default();
+    let (bytes, (quota_bytes, over)) = (breakdown.bytes(&totals), quota(call, breakdown, &totals).unzip());
+    let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
+        label: label(breakdown, &row.name),
+        used_bytes: row.used_bytes,
+        share_permille: u64::try_from(u128::from(row.used_bytes) * 1_000 / u128::from(bytes.max(1)))
+            .unwrap_or_default(),
+        average_bytes: row.average_bytes(),
+        peak_bytes: row.peak().map(|(_, bytes)| bytes),
+        peak_day: row.peak().map(|(day, _)| day.into()),
+        before_bytes: row.week_before(day),
+        name: row.name,
+    });
+    let (by, kept_from) = (breakdown.by.name().into(), breakdown.kept_from().into());
+    Ok(Response::ok(&schema::UsageTop {
+        day: day.into(),
+        by,
+        bytes,
+        quota_bytes,
+        over,
+        kept_from,
+        rows: rows.collect(),
+    }))
+}
+
+/// Parses the `day` parameter, which defaults to `ago` days before today.
+fn day(call: &Call, ago: u32) -> Result<Day> {
+    let today = call.view().state.calendar.today;
+    let day = Some(date(call, "day")?.unwrap_or(today.back(ago))).filter(|day| *day <= today);
+    day.ok_or_else(|| bad("day", &format!("must not be later than today, {today}")))
+}
+
+fn pool_param(call: &Call) -> Option<&str> {
+    call.head.param("pool").filter(|name| !name.is_empty())
+}
+
+/// Returns the quota of the pool in the `pool` parameter, and whether the pool exceeded it.
+fn quota(call: &Call, breakdown: Breakdown<'_>, totals: &DayTotals) -> Option<(u64, bool)> {
+    pool_param(call).and_then(|_| breakdown.quota(totals))
+}
+
+/// Returns the ids of all current and former pools with the name in the `pool` parameter. An owner is limited to their
+/// current pools, because an earlier pool of the same name may have belonged to somebody else.
+fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
+    let (state, name) = (&call.view().state, pool_param(call));
+    if let Some(owned) = owned::pools(call) {
+        name.iter().try_for_each(|name| owned::check(call, name))?;
+        let asked = owned.iter().filter(|pool| name.is_none_or(|name| *pool == name));
+        let mut numbers: Vec<PoolUid> = asked.filter_map(|pool| Some(state.pools.by_name.get(pool)?.uid)).collect();
+        numbers.sort_unstable();
+        return Ok(Some(numbers));
+    }
+    let Some(name) = name else { return Ok(None) };
+    if !state.rules.counts_usage_by_pool() {
+        return Err(needs_upgrade("usage within a pool").into());
+    }
+    let named = state.pools.histories.iter().filter(|(_, pool)| pool.name == name);
+    let numbers: Vec<PoolUid> = named.map(|(uid, _)| *uid).collect();
+    if numbers.is_empty() { Err(missing("pool", name)) } else { Ok(Some(numbers)) }
+}
+
+fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
+    if breakdown.by == By::Slave { slave::own_label(breakdown.state, name) } else { None }
+}
+
+fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdown<'a>> {
+    let names_pool = pool_param(call).is_some();
+    let by = By::parse(call.head.param("by").unwrap_or(if names_pool { "slave" } else { "pool" }))
+        .ok_or_else(|| bad("by", "expected pool, stack, slave, sourcetype, host, source or index"))?;
+    if by != By::Pool && !by.is_in_pools() {
+        call.caller().must(Right::View)?;
+    }
+    if names_pool && !by.is_in_pools() {
+        return Err(bad("by", "within a pool, usage is available only by slave or by sourcetype"));
+    }
+    Ok(Breakdown { state: &call.view().state, usage: &call.view().usage, by, pools })
+}
+
+fn limit(call: &Call, default: u64) -> Result<usize> {
+    let limit = match call.head.number("limit")?.unwrap_or(default) {
+        0 => MAX_NAMES,
+        limit => limit.min(MAX_NAMES),
+    };
+    Ok(usize::try_from(limit).unwrap_or(usize::MAX))
+}
+
+fn bad(name: &'static str, what: &str) -> ApiError {
+    BadRequest::BadQuery { name, what: what.to_owned() }.into()
+}
+
+fn one(
+    call: &Call,
+    breakdown: Breakdown<'_>,
+    (day, state): (Day, DayState),
+    name: Option<&str>,
+    limit: usize,
+) -> Option<schema::UsageDay> {
+    let totals = breakdown.totals(day)?;
+    let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
+    let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
+    let mut usage = schema::UsageDay {
+        state: Some(state),
+        reported_bytes: None,
+        day: day.into(),
+        closed: day < breakdown.state.calendar.today,
+        bytes: breakdown.bytes(&totals),
+        quota_bytes,
+        over,
+        unpooled_bytes: if breakdown.pools.is_some() { 0 } else { totals.unpooled_bytes },
+        reports: if call.caller().may(Right::View) { totals.reports } else { 0 },
+        rows: smallest(rows, limit).into_iter().map(|found| row(breakdown, found)).collect(),
+    };
+    if breakdown.is_adjusted(day) {
+        add_reported(breakdown, day, &mut usage);
+    }
+    Some(usage)
+}
+
+/// Adds the reported bytes where they differ. Whether a quota was exceeded still depends on them.
+fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay) {
+    let totals = breakdown.reported_totals(day).unwrap_or_default();
+    usage.reported_bytes = Some(breakdown.bytes(&totals)).filter(|bytes| *bytes != usage.bytes);
+
+    // Two pools of a day can have the same name, so rows are paired by their position.
+    let adjusted = breakdown.totals(day).unwrap_or_default();
+    let mut padded = totals.clone();
+    adjusted.pools.keys().for_each(|pool| _ = padded.pools.entry(*pool).or_default());
+    adjusted.stacks.keys().for_each(|stack| _ = padded.stacks.entry(stack.clone()).or_default());
+    let keys = breakdown.rows(day, &adjusted).map(|row| (row.name.into_owned(), row.used_bytes.0));
+    let reported: BTreeMap<_, u64> = keys.zip(breakdown.rows(day, &padded).map(|row| row.used_bytes.0)).collect();
+
+    for row in &mut usage.rows {
+        let bytes = reported[&(row.name.clone(), row.used_bytes)];
+        if bytes == row.used_bytes {
+            continue;
+        }
+        // A quota is recorded only along with usage.
+        if bytes == 0 {
+            row.quota_bytes = None;
+        }
+        row.reported_bytes = Some(bytes);
+        row.over = row.quota_bytes.map(|quota| bytes > quota);
+    }
+}
+
+fn row(
+    breakdown: Breakdown<'_>,
+    Row { used_bytes: Reverse(used_bytes), name, quota_bytes }: Row<'_>,
+) -> schema::UsageRow {
+    let over = quota_bytes.map(|quota| used_bytes > quota);
+    schema::UsageRow {
+        label: label(breakdown, &name),
+        name: name.into_owned(),
+        used_bytes,
+        quota_bytes,
+        over,
+        reported_bytes: None,
+    }
+}

@@ -1,0 +1,399 @@
+//! `POST /usage`: accepts usage reports, singly or in batches. This is the hot path of the API.
+
+pub(crate) mod forecast;
+pub(crate) mod headroom;
+pub(crate) mod history;
+pub(super) mod stream;
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::warning::{self, FeatureStatus, Features};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::slave::{
+    Level, MAX_REPORTS_PER_INTENT, MAX_ROWS_PER_REPORT, Report, ReportStatus, Row,
+};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::batch::ReportBatch;
+use quartermaster_core::domain::usage::report::CountedReport;
+use quartermaster_replica::{Consistency, MemberStatus};
+
+use super::{Call, Result, bad_body};
+use crate::native::fast_json::{read, write};
+use crate::native::journal_view::{pool_name, report_status};
+use crate::native::schema;
+use crate::native::schema::moment;
+use crate::request::Head;
+use crate::request_metrics::RequestMetrics;
+use crate::response::Response;
+use crate::shedding;
+
+/// A client sends this header to request the members' URLs. The response returns them in a header of the same name, and
+/// also includes the headers below.
+const NODES: &str = "quartermaster-nodes";
+/// The cluster's id.
+const CLUSTER: &str = "quartermaster-cluster";
+/// The ids of the clusters that this one was restored from, newest first.
+const RESTORED_FROM: &str = "quartermaster-restored-from";
+/// The last record that every retained backup contains.
+const BACKUP: &str = "quartermaster-backup";
+
+/// Adds the cluster id if the client requested it. A seat holder uses it to detect a restore, after which seat ids are
+/// reused.
+pub(super) fn with_cluster(response: Response, head: &Head, state: &State) -> Response {
+    if head.header(NODES).is_some() { response.with(CLUSTER, &state.cluster_id) } else { response }
+}
+
+/// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.
+pub(in crate::native) async fn report(call: &mut Call) -> Result {
+    if call.head.header("content-type").is_some_and(is_ndjson) {
+        return stream::start(call);
+    }
+
+    let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
+    let reports = parse(&body)?;
+    if call.head.header(NODES).is_some() {
+        let nodes = node_urls(&call.cx.replica.status().members);
+        return report_of_agent(call, reports, &body, &nodes).await;
+    }
+
+    // Read the setting now, because submitting releases the call's view.
+    let interval_ms = call.view().state.settings.report_interval_ms;
+    submit(call, reports, &body, |results, next| {
+        write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
+    })
+    .await
+}
+
+/// Handles reports from an agent, and adds the headers that it needs to survive a restore. An agent keeps its reports
+/// until a backup contains them, and resends them to a cluster that was restored without them.
+async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nodes: &str) -> Result {
+    let interval_ms = call.view().state.settings.report_interval_ms;
+    // An agent sends an empty request to check whether the cluster was restored, and stale state might not show that.
+    let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
+    let response = submit(call, reports, body, |results, next| {
+        write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
+    })
+    .await?;
+
+    let response = response.with(NODES, nodes);
+    let view = match call.cx.replica.view(consistency, call.head.deadline).await {
+        Ok(view) => view,
+        // The reports have been counted, so missing headers must not turn the response into an error.
+        Err(_) if consistency == Consistency::Stale => return Ok(response),
+        Err(error) => return Err(error.into()),
+    };
+
+    let state = &view.state;
+    let mut response = response.with(CLUSTER, &state.cluster_id);
+    if !state.ancestors.is_empty() {
+        let ancestors: Vec<&str> = state.ancestors.iter().map(|ancestor| ancestor.cluster_id.as_str()).collect();
+        response = response.with(RESTORED_FROM, &ancestors.join(" "));
+    }
+    if let Some(seq) = state.backups.covered() {
+        response = response.with(BACKUP, &seq.to_string());
+    }
+    Ok(response)
+}
+
+/// Returns the members' URLs, separated by spaces.
+fn node_urls(members: &[MemberStatus]) -> String {
+    let urls: Vec<&str> =
+        members.iter().map(|member| member.member.api.as_str()).filter(|url| url.is_ascii()).collect();
+    urls.join(" ")
+}
+
+/// Returns true if this content type has one JSON value per line.
+fn is_ndjson(content_type: &str) -> bool {
+    let contains =
+        |text: &[u8]| content_type.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
+    contains(b"ndjson") || contains(b"jsonl")
+}
+
+/// The prefix of a batch, ignoring whitespace. `reports` is the only field of a batch, so it always comes first.
+const BATCH_PREFIX: &[u8] = b"{\"reports\"";
+
+/// Parses a single report or a batch. The fast parser handles the common form; anything else falls back to serde, which
+/// also produces the error messages.
+fn parse(body: &[u8]) -> Result<ReportBatch> {
+    if let Some(reports) = read::reports(body) {
+        return Ok(reports);
+    }
+    parse_with_serde(body).map(ReportBatch::from)
+}
+
+fn parse_with_serde(body: &[u8]) -> Result<Vec<Report>> {
+    let mut bare = body.iter().filter(|byte| !byte.is_ascii_whitespace());
+    let is_batch = BATCH_PREFIX.iter().all(|expected| bare.next() == Some(expected));
+    let reports = if is_batch { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
+
+    if reports.len() > MAX_REPORTS_PER_INTENT {
+        return Err(bad_body(format!(
+            "a request can have at most {MAX_REPORTS_PER_INTENT} reports; stream larger batches as application/x-ndjson"
+        )));
+    }
+    reports.into_iter().map(translate).collect()
+}
+
+pub(super) fn translate(report: schema::Report) -> Result<Report> {
+    if report.rows.len() > MAX_ROWS_PER_REPORT {
+        return Err(bad_body(format!("a report can have at most {MAX_ROWS_PER_REPORT} rows")));
+    }
+
+    let time =
+        report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
+    let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
+    Ok(Report {
+        slave: report.slave.0,
+        sequence: report.sequence,
+        epoch: text(report.epoch),
+        report_id: text(report.report_id),
+        pool: text(report.pool),
+        time,
+        rows: report
+            .rows
+            .into_iter()
+            .map(|row| Row {
+                bytes: row.bytes,
+                sourcetype: text(row.sourcetype),
+                host: text(row.host),
+                source: text(row.source),
+                index: text(row.index),
+            })
+            .collect(),
+        levels: report
+            .levels
+            .unwrap_or_default()
+            .into_iter()
+            .map(|(name, value)| Level { name: name.into(), value })
+            .collect(),
+    })
+}
+
+/// Submits the reports of a request, or of one chunk of a stream, as a single intent. `render` receives the result of
+/// each report and the delay until the next one is due.
+pub(super) async fn submit<T>(
+    call: &mut Call,
+    reports: ReportBatch,
+    body: &[u8],
+    render: impl FnOnce(Vec<schema::ReportResult<'_>>, Option<u64>) -> T,
+) -> Result<T> {
+    if reports.is_empty() {
+        return Ok(render(Vec::new(), None));
+    }
+
+    let reply = call.submit(Command::ReportUsage { reports }, body).await?;
+    let state = &reply.view.state;
+    let counted = reply.outcome.reports();
+    if state.pools.has_warnings {
+        state.slaves.prefetch_reporters(&counted);
+    }
+
+    let mut results = Vec::with_capacity(counted.len());
+    // Consecutive reports usually have the same status and pool, so look these up once per group.
+    for group in
+        counted.chunk_by(|one, next| discriminant(&one.status) == discriminant(&next.status) && one.pool == next.pool)
+    {
+        let pool = group[0].pool.and_then(|uid| pool_name(state, uid));
+        if !call.head.dry_run {
+            record_metrics(group, pool, &call.cx.request_metrics);
+        }
+
+        let mut compliant_placement = None;
+        results.extend(group.iter().map(|counted| result(counted, pool, &mut compliant_placement, state)));
+    }
+
+    let next = next_report(counted.iter().map(|counted| counted.report.slave), state);
+    let delay_ms = shedding::extra_report_delay_ms(call, &state.settings);
+    Ok(render(results, next.map(|ms| ms + delay_ms)))
+}
+
+/// Builds the result of one report. `compliant_placement` caches a placement history that has no violations.
+fn result<'a>(
+    counted: &'a CountedReport<'_>,
+    pool: Option<&'a Name>,
+    compliant_placement: &mut Option<u64>,
+    state: &'a State,
+) -> schema::ReportResult<'a> {
+    let (status, reason, day) = report_status(&counted.status);
+    let report = &counted.report;
+    let slave = || state.slaves.reporter(counted);
+    let pool = match counted.status {
+        ReportStatus::Accepted | ReportStatus::Late(_) => pool,
+        ReportStatus::Duplicate => slave().and_then(|slave| slave.pool).and_then(|uid| pool_name(state, uid)),
+        ReportStatus::Refused(_) => None,
+    };
+
+    // Skip the slave lookup unless some pool has warnings.
+    let mut features = None;
+    if state.pools.has_warnings
+        && let Some(slave) = slave()
+        && *compliant_placement != Some(slave.placement)
+    {
+        let warnings = warning::of_slave(state, slave).len();
+        if warning::cannot_violate(state, warnings) {
+            *compliant_placement = Some(slave.placement);
+        }
+        if warning::is_violating(state, slave, warnings) {
+            features = Some(disabled_features(state));
+        }
+    }
+
+    schema::ReportResult {
+        sequence: report.sequence,
+        report_id: Some(report.report_id.text()).filter(|id| !id.is_empty()),
+        status,
+        pool: pool.map(Name::as_str),
+        reason,
+        slave: report.slave,
+        day: day.map(Into::into),
+        disallowed_bytes: (counted.disallowed > 0).then_some(counted.disallowed),
+        features,
+        record: None,
+    }
+}
+
+/// Returns the features that a violation disables. Every response lists them until the violation ends.
+fn disabled_features(state: &State) -> BTreeMap<String, bool> {
+    let features = Features::when(state, true);
+    let off = features.iter().filter(|(_, status)| *status == FeatureStatus::DisabledDueToViolation);
+    off.map(|(name, _)| (name.to_string(), false)).collect()
+}
+
+/// Updates the metrics for consecutive reports with the same status and pool.
+fn record_metrics(group: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMetrics) {
+    let (status, _, _) = report_status(&group[0].status);
+    metrics.record_reports(status, group.len());
+
+    let bytes = group.iter().map(|counted| counted.bytes).sum();
+    if bytes > 0 {
+        metrics.record_bytes(group[0].pool, bytes, || {
+            (group[0].stack.to_string(), pool.map(ToString::to_string).unwrap_or_default())
+        });
+    }
+}
+
+/// Returns the delay until the next report, which is at least half an interval. Each slave has a fixed offset within
+/// the interval, so that they do not all report at once after a restart. For several slaves, the earliest time is used.
+fn next_report<'a>(slaves: impl Iterator<Item = &'a str>, state: &State) -> Option<u64> {
+    let interval = state.settings.report_interval_ms.max(1);
+    let soonest = (state.now.0 + interval / 2) % interval;
+    let after_soonest = |slave: &str| {
+        let offset = u64::from(crc32fast::hash(slave.as_bytes())) % interval;
+        if offset < soonest { offset + interval - soonest } else { offset - soonest }
+    };
+    slaves.map(after_soonest).min().map(|after| interval / 2 + after)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    /// JSON values of every type, both valid and invalid.
+    const VALUES: [&str; 24] = [
+        "\"web-001\"",
+        "\"/var/log/nginx/access-01.log\"",
+        "\"\"",
+        "\"h\u{e9}\"",
+        "\"a\\\"b\"",
+        "\"\\u0041\"",
+        "\"tab\there\"",
+        "\"open",
+        "0",
+        "17",
+        "007",
+        "-1",
+        "1.5",
+        "1e3",
+        "18446744073709551615",
+        "18446744073709551616",
+        "null",
+        "true",
+        "[]",
+        "{}",
+        "\"2026-11-22T06:00:00+01:00\"",
+        "\"yesterday\"",
+        "{\"ram_shards\": 3}",
+        "\"123456\\\\\"",
+    ];
+    const FIELDS: [&str; 13] = [
+        "slave",
+        "sequence",
+        "epoch",
+        "report_id",
+        "pool",
+        "time",
+        "rows",
+        "levels",
+        "bytes",
+        "sourcetype",
+        "host",
+        "source",
+        "index",
+    ];
+
+    fn object(most: usize, first: &'static str) -> impl Strategy<Value = String> {
+        let field = (select(&FIELDS[..]), select(&VALUES[..])).prop_map(|(name, value)| format!("\"{name}\":{value}"));
+        let blank = select(&["", " ", "\n\t", "\u{b}"][..]);
+        (proptest::collection::vec(field, 0..most), blank).prop_map(move |(fields, blank)| {
+            format!("{{{first}{}{blank}}}", fields.iter().map(|field| format!(",{blank}{field}")).collect::<String>())
+        })
+    }
+
+    fn body() -> impl Strategy<Value = String> {
+        let row = object(2, "\"bytes\": 5");
+        let report = (object(3, "\"slave\":\"S1\""), proptest::collection::vec(row, 0..3))
+            .prop_map(|(report, rows)| format!("{},\"rows\":[{}]}}", report.trim_end_matches('}'), rows.join(",")));
+        (proptest::collection::vec(report, 1..4), any::<bool>(), select(&["", " ", "x", ",", "}"][..])).prop_map(
+            |(reports, many, end)| {
+                if many { format!("{{\"reports\": [{}]}}{end}", reports.join(" ,")) } else { reports[0].clone() + end }
+            },
+        )
+    }
+
+    /// Formats a batch for comparison, because equal batches may have different dictionaries.
+    fn debug_text(batch: Option<ReportBatch>) -> String {
+        format!("{batch:?}")
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        fn the_fast_parser_agrees_with_serde(body in body()) {
+            if let Some(reports) = read::reports(body.as_bytes()) {
+                let expected = parse_with_serde(body.as_bytes()).map(ReportBatch::from).ok();
+                prop_assert_eq!(debug_text(expected), debug_text(Some(reports)));
+            }
+        }
+    }
+
+    #[test]
+    fn the_fast_parser_handles_common_reports_and_declines_others() {
+        let one = concat!(
+            r#"{"slave":"S1","sequence":7,"time":"2026-11-22T06:00:00Z","#,
+            r#""rows":[{"bytes":5,"sourcetype":"syslog","host":"h"}]}"#
+        );
+        for usual in [
+            one.to_owned(),
+            format!("{{\"reports\":[{one},\n {one}]}}\n"),
+            r#"{ "slave": "S1" , "report_id": "r" }"#.to_owned(),
+        ] {
+            let read = read::reports(usual.as_bytes());
+            assert!(read.is_some(), "{usual}");
+            assert_eq!(debug_text(read), debug_text(parse_with_serde(usual.as_bytes()).map(ReportBatch::from).ok()));
+        }
+        for other in [
+            one.replace("S1", "S\\n"),
+            one.replace("h\"}", "h\"},{}"),
+            one.replace(":7", ":null"),
+            one.replace(":7", ":7,\"levels\":{}"),
+        ] {
+            assert!(read::reports(other.as_bytes()).is_none(), "{other}");
+        }
+    }
+}

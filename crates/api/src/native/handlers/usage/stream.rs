@@ -1,0 +1,189 @@
+//! Accepts usage reports as an NDJSON stream. Results are sent in order while further lines are still arriving.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream;
+use quartermaster_core::domain::slave::Report;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::{submit, translate};
+use crate::error::{ApiError, BadRequest};
+use crate::native::handlers::{Call, Result, bad_body};
+use crate::native::{errors, schema};
+use crate::request::{Body, Head, check_encoding};
+use crate::response::Response;
+
+/// Maximum number of reports per intent.
+const MAX_CHUNK_REPORTS: usize = 1_000;
+/// The buffered input is split into lines when it contains a newline or reaches this size.
+const CHUNK_BYTES: usize = 512 << 10;
+/// Maximum number of buffered result chunks, for clients that send the whole stream before they read the response.
+const MAX_BUFFERED_RESULTS: usize = 256;
+
+/// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
+pub(in crate::native) fn start(call: &mut Call) -> Result {
+    check_encoding(&call.head)?;
+    let body = call.body.take();
+    let mut head = Head::clone(&call.head);
+    // A stream becomes many intents, so one key cannot cover it. Reports are deduplicated individually instead.
+    head.headers.remove("idempotency-key");
+    let own = Call {
+        cx: call.cx.clone(),
+        head: Arc::new(head),
+        route: call.route,
+        path_params: call.path_params.clone(),
+        body: Body::from(Bytes::new()),
+        caller: call.caller.clone(),
+        credentials: call.credentials.clone(),
+        view: None,
+    };
+    let next_ms = call.view().state.settings.report_interval_ms;
+    let (results, waiting) = mpsc::channel::<std::io::Result<Bytes>>(MAX_BUFFERED_RESULTS);
+    tokio::spawn(async move {
+        let mut lines = Lines { call: own, results, number: 0, chunk: Vec::new(), next_ms };
+        let end = tokio::time::timeout(lines.call.cx.limits.stream, lines.run(body)).await;
+        lines.finish(end.unwrap_or(Err(BadRequest::TooSlow.into()))).await;
+    });
+    let chunks =
+        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+    Ok(Response::stream("application/x-ndjson", Box::pin(chunks)))
+}
+
+/// A line of a stream: either a report or a parse error.
+enum Line {
+    Report(Box<Report>),
+    Bad { number: u64, what: String },
+}
+
+struct Lines {
+    call: Call,
+    results: mpsc::Sender<std::io::Result<Bytes>>,
+    number: u64,
+    chunk: Vec<Line>,
+    /// The delay until the next report is due, at most one interval.
+    next_ms: u64,
+}
+
+impl Lines {
+    async fn run(&mut self, mut body: Body) -> Result<()> {
+        let mut rest = BytesMut::new();
+        let mut total = 0;
+        loop {
+            body.set_deadline(Instant::now() + self.call.cx.limits.chunk);
+            let Some(chunk) = body.next().await? else { break };
+            if total == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+                return Err(bad_body("the stream must be UTF-8, not UTF-16"));
+            }
+            total += chunk.len();
+            if total > self.call.cx.limits.stream_bytes {
+                return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.stream_bytes }.into());
+            }
+            rest.extend_from_slice(&chunk);
+            if rest.len() >= CHUNK_BYTES || rest.contains(&b'\n') {
+                self.split(&mut rest).await?;
+            }
+            if rest.len() > self.call.cx.limits.body_bytes {
+                return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.body_bytes }.into());
+            }
+        }
+        rest.extend_from_slice(b"\n");
+        self.split(&mut rest).await?;
+        self.flush().await
+    }
+
+    /// Removes all complete lines from `rest` and parses them.
+    async fn split(&mut self, rest: &mut BytesMut) -> Result<()> {
+        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let line = rest.split_to(end + 1);
+            let line = line.trim_ascii();
+            self.number += 1;
+            if line.is_empty() {
+                continue;
+            }
+            let number = self.number;
+            let parsed = schema::read::<schema::Report>(line).map_err(ApiError::from);
+            self.chunk.push(match parsed.and_then(translate) {
+                Ok(report) => Line::Report(Box::new(report)),
+                Err(error) => Line::Bad { number, what: errors::message(&self.call.head, &error) },
+            });
+            if self.chunk.len() >= MAX_CHUNK_REPORTS {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Submits the parsed lines and sends their results.
+    async fn flush(&mut self) -> Result<()> {
+        let chunk = std::mem::take(&mut self.chunk);
+        let mut bad = Vec::new();
+        let mut reports = Vec::new();
+        for line in chunk {
+            match line {
+                Line::Report(report) => {
+                    reports.push(*report);
+                    bad.push(None);
+                }
+                Line::Bad { number, what } => bad.push(Some((number, what))),
+            }
+        }
+        Arc::make_mut(&mut self.call.head).deadline = Instant::now() + self.call.cx.limits.chunk;
+        let body = format!("line {}", self.number);
+        let head = Arc::clone(&self.call.head);
+        let submitted = submit(&mut self.call, reports.into(), body.as_bytes(), |results, next_ms| {
+            (result_lines(bad, results, head.record.get()), next_ms)
+        });
+        let (text, next_ms) = submitted.await?;
+        self.next_ms = self.next_ms.min(next_ms.unwrap_or(u64::MAX));
+        self.send(text).await;
+        Ok(())
+    }
+
+    async fn send(&self, text: Vec<u8>) {
+        if self.results.send(Ok(text.into())).await.is_err() {
+            tracing::debug!(request = self.call.head.id_text(), "the client disconnected during a usage stream");
+        }
+    }
+
+    /// Sends the final line: the delay until the next report, or the error that ended the stream. The status code has
+    /// already been sent, so this is the only way to report an error.
+    async fn finish(&self, end: Result<()>) {
+        let last = match end {
+            Ok(()) => serde_json::json!({"next_report_in_ms": self.next_ms}),
+            Err(error) => {
+                let unknown = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
+                let message = errors::message(&self.call.head, &error);
+                serde_json::json!({"error": {
+                    "code": "stream_ended", "message": message, "numbers": {"line": self.number},
+                    "hint": "resend the reports that have no result line; none will be counted twice",
+                    "done": if unknown { "unknown" } else { "no" },
+                }})
+            }
+        };
+        self.send(format!("{last}\n").into_bytes()).await;
+    }
+}
+
+/// Formats one result line for each input line: the report's result, or its parse error.
+fn result_lines(
+    lines: Vec<Option<(u64, String)>>,
+    results: Vec<schema::ReportResult<'_>>,
+    record: Option<u64>,
+) -> Vec<u8> {
+    let mut results = results.into_iter().map(|result| schema::ReportResult { record, ..result });
+    let mut text = Vec::new();
+    for line in lines {
+        let line = match line {
+            Some((line, what)) => serde_json::to_string(&serde_json::json!({
+                "line": line, "status": "refused", "pool": null, "reason": "malformed", "message": what,
+                "sequence": null, "report_id": null,
+            })),
+            None => serde_json::to_string(&results.next()),
+        };
+        text.extend_from_slice(line.unwrap_or_else(|error| error.to_string()).as_bytes());
+        text.push(b'\n');
+    }
+    text
+}

@@ -1,0 +1,102 @@
+//! The bodies of `/api/v1`. Most are re-exported from `quartermaster_types::api`. The ones defined here are on hot
+//! paths, and use interned or borrowed strings to avoid allocations.
+
+mod pool;
+mod usage;
+
+use chrono::DateTime;
+pub use pool::*;
+use quartermaster_core::codec;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::time::Moment;
+pub use quartermaster_types::api::*;
+use serde::de::DeserializeOwned;
+pub use usage::*;
+
+use crate::error::BadRequest;
+
+/// Reads a JSON body.
+///
+/// # Errors
+/// When it is not JSON, is nested too deeply, or does not fit the type.
+pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
+    crate::request::check_depth(body)?;
+    let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
+    if body.trim_ascii_start().starts_with(b"[") {
+        // serde would accept an array as an object whose fields are all optional
+        return Err(BadRequest::BadBody { what: "expected a JSON object, found an array".to_owned() });
+    }
+    serde_json::from_slice(body).map_err(|error| {
+        let what = match error.classify() {
+            serde_json::error::Category::Eof if body.is_empty() => "a JSON body is required".to_owned(),
+            _ => quartermaster_types::text::decode(body)
+                .err()
+                .map_or_else(|| error.to_string(), |error| error.to_string()),
+        };
+        BadRequest::BadBody { what }
+    })
+}
+
+/// A text that is no time.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a timestamp with a time zone, such as 2026-11-22T05:00:00Z")]
+pub struct TimeError(String);
+
+/// Parses an RFC 3339 time with any offset. Times before 1970 become 1970.
+///
+/// # Errors
+/// When it is not an RFC 3339 time.
+pub fn moment(text: &str) -> Result<Moment, TimeError> {
+    let time = DateTime::parse_from_rfc3339(text).map_err(|_reason| TimeError(text.to_owned()))?;
+    Ok(Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
+}
+
+/// Text that is interned while it is read. Usually, an earlier request had the same text.
+#[derive(Debug, Clone, Default)]
+pub struct InternedText(pub Name);
+
+impl<'de> serde::Deserialize<'de> for InternedText {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<InternedText, D::Error> {
+        struct Text;
+        impl serde::de::Visitor<'_> for Text {
+            type Value = InternedText;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("text")
+            }
+
+            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<InternedText, E> {
+                Ok(InternedText(codec::intern::interned(text)))
+            }
+        }
+        from.deserialize_str(Text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_for_a_body_in_another_encoding_names_the_encoding() {
+        let error = read::<GrantRequest>(b"{\"grant\": \"M\xfcller\"}").expect_err("not UTF-8");
+        assert!(matches!(error, BadRequest::BadBody { what } if what.contains("Windows-1252")));
+    }
+
+    #[test]
+    fn a_time_has_any_offset_and_comes_back_in_utc() {
+        assert_eq!(moment("2026-11-22T06:00:00+01:00").map(|at| at.to_string()), Ok("2026-11-22T05:00:00.000Z".into()));
+        assert_eq!(moment("1969-01-01T00:00:00Z"), Ok(Moment(0)));
+        assert!(moment("yesterday").is_err());
+    }
+
+    #[test]
+    fn a_moment_is_written_as_chrono_writes_it() {
+        let all = (0..253_402_300_799_999).step_by(7_654_321_987);
+        for ms in all.chain([999, 951_782_400_000, 951_868_800_000, 253_402_300_799_999]) {
+            let time = DateTime::from_timestamp_millis(ms).expect("chrono goes further");
+            let written = time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true);
+            assert_eq!(Moment(ms.unsigned_abs()).to_string(), written);
+        }
+    }
+}

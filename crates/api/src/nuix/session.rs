@@ -1,0 +1,190 @@
+//! Login, which checks out a seat, and logout, which returns it.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::cluster::policy::{Choice, Policy, current_choice};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::origin::client_address;
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::job::{JobCommand, session_of};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, Session};
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::{Consistency, Page, Reply, Unavailable};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::handlers::render;
+use super::schema::{LoggedIn, Media, Members};
+use crate::auth::{AuthError, Caller, token};
+use crate::error::{ApiError, BadRequest};
+use crate::router::Result;
+use crate::{Call, idempotency_key, login, submit};
+
+/// How long a forced logout waits for the session's jobs: the product tries three times, five seconds apart.
+const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
+/// Shortest time between two checks while it waits.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Maximum number of workers that a client can request: the product reads a signed 32-bit number.
+const MAX_WORKERS: u64 = i32::MAX as u64;
+
+/// The parameters of a login.
+struct LoginRequest {
+    username: String,
+    password: String,
+    seat_type: Option<Name>,
+    workers: Option<u64>,
+}
+
+impl LoginRequest {
+    fn from_members(members: &Members) -> Result<LoginRequest> {
+        let seat_type = match (members.text("licenseShortName")?, members.text("licenceShortName")?) {
+            (Some(one), Some(other)) if one != other => {
+                let what = "conflicts with licenceShortName".to_owned();
+                return Err(BadRequest::BadQuery { name: "licenseShortName", what }.into());
+            }
+            (one, other) => one.or(other).filter(|name| !name.is_empty()),
+        };
+        Ok(LoginRequest {
+            username: members.required("username")?,
+            password: members.required("password")?,
+            seat_type: seat_type.map(Name::from),
+            workers: members.number("workers", MAX_WORKERS)?,
+        })
+    }
+}
+
+/// Grants a token, a seat and its workers, or none of them. A token that the client sends is ignored.
+pub(super) async fn login(call: &mut Call) -> Result {
+    let media = Media::accepted(&call.head)?;
+    let body = call.body.read(&call.head, call.cx.limits.login_bytes).await?;
+    let LoginRequest { username, password, seat_type, workers } =
+        LoginRequest::from_members(&Members::parse(&call.head, &body)?)?;
+    let (caller, _) = login::check_password(&call.cx, &call.head, username, password).await?;
+    let (token, hash) = token::fresh()?;
+    let (choice, address) = {
+        let state = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?.state;
+        (current_choice(&state, Policy::WorkersBeyondFree), client_address(state.rules, call.head.peer))
+    };
+    let overflow_policy = match choice {
+        Choice::Refuse => OverflowPolicy::Refuse,
+        Choice::Accept | Choice::Clamp => OverflowPolicy::Clamp,
+    };
+    let key = idempotency_key(&call.head, format!("seat {seat_type:?} {workers:?}").as_bytes())?;
+    let command = Command::Seat(SeatCommand::Checkout(Checkout {
+        seat_type,
+        workers,
+        overflow_policy,
+        hash: Some(hash),
+        queue: false,
+        address,
+        client: "".into(),
+    }));
+    let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await?;
+    let session = granted_session(&answer)
+        .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
+    let logged_in = LoggedIn {
+        username: session.user.to_string(),
+        auth_token: token,
+        license_short_name: session.seat_type.to_string(),
+        cluster_system_license_short_name: None,
+        worker_count: session.workers,
+        workers_granted: session.workers,
+    };
+    Ok(render(StatusCode::CREATED, media, &logged_in).with("cache-control", "no-store"))
+}
+
+/// The session that a checkout granted: a new one or, for a repeated request, the earlier one.
+fn granted_session(answer: &Reply) -> Option<Session> {
+    let Outcome::Done(events) = &answer.outcome else { return None };
+    events.iter().find_map(|event| match event {
+        Event::Seat(SeatEvent::Taken { session, .. }) => Some((**session).clone()),
+        Event::Seat(SeatEvent::Claimed { id, .. }) => {
+            answer.view.state.seats.sessions.get(id).map(|session| (**session).clone())
+        }
+        _other => None,
+    })
+}
+
+/// The session of the request's token.
+pub(super) fn own_session(call: &Call) -> Result<u64> {
+    let found = session_of(&call.view().state, call.caller().actor.credential);
+    found.ok_or_else(|| AuthError::Wrong.into())
+}
+
+/// Ends the session of the request's token: at once, or when its jobs are done. Never ends another session.
+pub(super) async fn logout(call: &mut Call) -> Result {
+    let media = Media::accepted(&call.head)?;
+    let forced = call.head.flag("forceSynchronous")?;
+    let ignore_done = call.head.param("ignoreCompleted").is_none() || call.head.flag("ignoreCompleted")?;
+    let limit = call.cx.limits.login_bytes;
+    call.body.read(&call.head, limit).await?;
+    if &*call.caller().actor.user != call.path_param(0) {
+        return Err(AuthError::Forbidden { needs: Right::ManageSeats }.into());
+    }
+    let session = own_session(call)?;
+    let command = Command::Job(JobCommand::Close { session, ignore_done });
+    let answer = match call.submit(command, b"").await {
+        Err(ApiError::Refused(Refusal::SeatEnded { .. } | Refusal::CredentialStale)) => {
+            return Err(AuthError::Wrong.into());
+        }
+        other => other?,
+    };
+    if forced && is_open(&answer.view.state, session) {
+        wait(call, session).await?;
+    }
+    Ok(render(StatusCode::OK, media, &json!({"success": true})))
+}
+
+fn is_open(state: &State, session: u64) -> bool {
+    state.seats.sessions.contains_key(&session)
+}
+
+/// Waits until a session has ended, for [`FORCED_LOGOUT_WAIT`] at most. A session that takes longer ends later.
+async fn wait(call: &Call, session: u64) -> Result<()> {
+    let until = Instant::now() + FORCED_LOGOUT_WAIT;
+    loop {
+        let view = call.cx.replica.view(Consistency::Linearizable, until + FORCED_LOGOUT_WAIT).await?;
+        let left = until.saturating_duration_since(Instant::now());
+        if !is_open(&view.state, session) || left.is_zero() {
+            return Ok(());
+        }
+        let after = view.state.heads.seq;
+        drop(view);
+        call.cx.replica.journal(Page { after, limit: 1 }, left).await?;
+        // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The session of the caller's token, if its lease is due for renewal.
+fn session_to_renew(state: &State, caller: &Caller) -> Option<u64> {
+    let session = session_of(state, caller.actor.credential).filter(|_| !caller.closing)?;
+    let session = state.seats.sessions.get(&session)?;
+    let lease_ms = state.seats.rules_of(&session.seat_type).lease_ms;
+    let ends_soon = session.ends.0.saturating_sub(state.now.0) <= lease_ms / 2;
+    (!session.borrowed && ends_soon).then_some(session.id)
+}
+
+/// Renews the caller's seat. One heartbeat in the second half of a lease is enough.
+pub(super) async fn heartbeat(call: &mut Call) {
+    let view = match call.view.take() {
+        Some(view) => view,
+        // A write has already released its view.
+        None => match call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
+            Ok(view) => view,
+            Err(_) => return,
+        },
+    };
+    let Some(id) = session_to_renew(&view.state, call.caller()) else { return };
+    drop(view);
+    let command = Command::Seat(SeatCommand::Heartbeat { id });
+    if let Err(error) = call.submit(command, b"beat").await {
+        tracing::debug!(?error, "cannot renew a session's lease");
+    }
+}

@@ -1,0 +1,300 @@
+//! The pipeline that every request passes through: routing, authentication, the handler, error formatting and metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::metrics::counter;
+use hyper::header::HeaderName;
+use hyper::{Method, StatusCode};
+use quartermaster_core::domain::fair_use;
+use quartermaster_core::domain::pool::owner;
+use quartermaster_replica::{Consistency, View, metrics};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
+
+use super::error::{ApiError, BadRequest};
+use super::offload::Offload;
+use super::request::{Body, Head, Request};
+use super::response::Response;
+use super::router::{PathParams, Route};
+use super::shedding::{self, USAGE_RETRY_SECONDS, Work};
+use super::{Call, Context, Dialect, Needs, request_metrics};
+use crate::auth::{AuthError, Caller, Credentials, PasswordQueue};
+
+/// Maximum body size (about 20 reports) for a quick request to always run on the thread that received it. That thread
+/// may also run the replica, where a few batches of 1,000 reports could delay heartbeats long enough to cause an
+/// election.
+const MAX_QUICK_BYTES: u64 = 4 << 10;
+/// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
+/// reports, or 0.3 ms of work.
+const MAX_MEDIUM_BYTES: u64 = 32 << 10;
+
+/// The response header with the request id.
+pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("quartermaster-request-id");
+/// The response header with the sequence number of the request's journal record, if it has one.
+const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
+/// The response header that marks a dry run.
+const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
+
+/// Returns the matching route and the path parameters for a request.
+fn find_route<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), BadRequest> {
+    let path = D::path(head)?;
+    let (template, path_params) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
+
+    if let Some(route) = template.route(head.method.as_str()) {
+        return Ok((route, path_params));
+    }
+    if D::HEAD_IS_GET
+        && head.method == Method::HEAD
+        && let Some(route) = template.route("GET")
+    {
+        return Ok((route, path_params));
+    }
+
+    let allow = D::allow(template);
+    match D::OPTIONS {
+        Some(options) if head.method == Method::OPTIONS => Ok((options, [allow].into_iter().collect())),
+        Some(_) | None => Err(BadRequest::WrongMethod { allow }),
+    }
+}
+
+/// Handles a request and records its metrics. Every error becomes a response in the dialect's format.
+pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Response {
+    let started = Instant::now();
+    let Request { mut head, body } = request;
+    let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find_route::<D>(&head)?));
+    let counters = Arc::clone(&cx);
+
+    let (path, result, mut unread_body) = match found {
+        Ok((route, path_params)) => {
+            let is_slow = D::is_long(&head);
+            let is_long = is_slow || route.is_long;
+            let is_quick = !is_slow && route.is_quick;
+            let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
+            let write = !is_read(&head, route);
+            let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
+
+            // The future is large. Boxing it avoids copying it into each of the enclosing futures.
+            let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, path_params), body));
+            let outcome = match &offload {
+                // Quick handlers enforce the deadline themselves, which saves a timer for each usage report.
+                None if is_quick => Ok(handling.await),
+                None => timeout_at(deadline, handling).await,
+                Some(offload) => timeout_at(deadline, offload.run(handling)).await,
+            };
+
+            match outcome {
+                Ok((result, unread_body)) => match &offload {
+                    None => (route.path, result, unread_body),
+                    Some(offload) => (route.path, result.map(|response| offload.offload_body(response)), unread_body),
+                },
+                Err(_elapsed) => (route.path, Err(ApiError::TooLate { write }), Body::empty()),
+            }
+        }
+        // All unknown paths share one metric label, because clients can send any path.
+        Err(error) => ("other", Err(error), body),
+    };
+
+    let mut response = match result {
+        Ok(response) => response,
+        Err(error) => {
+            // Closing a connection with unread data resets it, and the client would never see the error.
+            Box::pin(unread_body.drain()).await;
+            count_error(D::NAME, &error);
+            D::error(&head, &error)
+        }
+    };
+    if head.dry_run {
+        mark_dry_run(&mut response);
+    }
+
+    let kind = request_metrics::Kind {
+        dialect: D::NAME,
+        route: path,
+        method: method_label(&head.method),
+        code: response.status.as_u16(),
+    };
+    counters.request_metrics.record_request(kind, started.elapsed());
+
+    response.headers.push((REQUEST_ID, head.id.clone()));
+    if let Some(seq) = head.record.get() {
+        response.headers.push((RECORD, seq.into()));
+    }
+    response
+}
+
+/// Marks the response to a dry run. 201 and 202 become 200, because nothing was created or queued.
+fn mark_dry_run(response: &mut Response) {
+    if matches!(response.status, StatusCode::CREATED | StatusCode::ACCEPTED) {
+        response.status = StatusCode::OK;
+    }
+    response.headers.push((DRY_RUN, hyper::header::HeaderValue::from_static("true")));
+}
+
+/// Returns the runtime to offload a request to, or `None` to run it on this thread. A quick request with a medium-sized
+/// body stays on this thread only if it gets a permit, which the caller holds until the request ends.
+fn choose_runtime(
+    cx: &Context,
+    head: &Head,
+    body: &Body,
+    is_quick: bool,
+) -> (Option<Offload>, Option<OwnedSemaphorePermit>) {
+    let Some(offload) = &cx.offload else { return (None, None) };
+
+    if is_quick && body.is_short(head, MAX_QUICK_BYTES) {
+        return (None, None);
+    }
+    if is_quick
+        && body.is_short(head, MAX_MEDIUM_BYTES)
+        && let Some(permit) = offload.try_run_inline()
+    {
+        return (None, Some(permit));
+    }
+    (Some(offload.clone()), None)
+}
+
+/// Returns the metric label for a method. Unknown methods share one label, because clients can send any text.
+fn method_label(method: &Method) -> &'static str {
+    [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS]
+        .iter()
+        .zip(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+        .find_map(|(known, label)| (known == method).then_some(label))
+        .unwrap_or("other")
+}
+
+/// Updates the metrics for authentication failures and rate limiting.
+pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
+    if let ApiError::AuthError(auth_error) = error {
+        counter!(metrics::AUTH_FAILURES, "dialect" => dialect, "reason" => auth_error.reason()).increment(1);
+        if matches!(auth_error, AuthError::LockedOut { .. } | AuthError::Busy) {
+            counter!(metrics::RATE_LIMITED, "dialect" => dialect).increment(1);
+        }
+    }
+}
+
+/// Authenticates the caller and calls the route's handler. Also returns the unread part of the body.
+async fn authenticate_and_handle<D: Dialect>(
+    cx: Arc<Context>,
+    head: Arc<Head>,
+    (route, path_params): (&'static Route, PathParams),
+    body: Body,
+) -> (Result<Response, ApiError>, Body) {
+    let (caller, view, credentials) = match route.needs {
+        Needs::Public => (None, None, None),
+        Needs::Authenticated | Needs::Right(_) | Needs::Job => {
+            let credentials = match D::credentials(&head) {
+                Ok(credentials) => credentials,
+                Err(error) => return (Err(error.into()), body),
+            };
+            match authenticate(&cx, &head, &credentials, route).await {
+                Ok((caller, view)) => (Some(caller), Some(view), Some(credentials)),
+                Err(error) => return (Err(error), body),
+            }
+        }
+    };
+    let mut call = Call { cx, head, route, path_params, body, caller, credentials, view };
+
+    // Refusals are journaled too, so requests from an account that has exceeded its journal limit must be rejected
+    // before they are proposed.
+    if let Some(caller) = &call.caller
+        && !is_read(&call.head, route)
+        && let Err(refusal) = fair_use::check_journal(&call.view().state, &caller.actor.user)
+    {
+        return (Err(refusal.into()), call.body);
+    }
+
+    let result = match shedding::admit(&call) {
+        Ok(_permit) => D::respond(&mut call).await,
+        Err(error) => Err(error),
+    };
+    (result, call.body)
+}
+
+/// Authenticates the caller and checks the required right.
+///
+/// A read uses one view for both authentication and its response. A write checks this node's possibly stale state,
+/// which avoids a round trip to the leader, and fetches the latest state only if that check fails. This is safe because
+/// `decide` checks the caller again.
+async fn authenticate(
+    cx: &Context,
+    head: &Head,
+    credentials: &Credentials,
+    route: &Route,
+) -> Result<(Caller, View), ApiError> {
+    let is_read = is_read(head, route);
+    let consistency = if is_read { consistency(head)? } else { Consistency::Stale };
+    let view = cx.replica.view(consistency, head.deadline).await?;
+
+    let error = match check_access(cx, credentials, &view, head, route).await {
+        Ok(caller) => return Ok((caller, view)),
+        Err(error) => error,
+    };
+    if matches!(error, AuthError::Busy) && shedding::is_for_agents(route) {
+        return Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS));
+    }
+    if is_read || matches!(error, AuthError::Busy | AuthError::LockedOut { .. }) {
+        return Err(error.into());
+    }
+
+    // If the state has not changed, a second check would fail too. Tokens are the exception: the first check may have
+    // relied on this node's clock alone, whereas a linearizable read consults the other nodes.
+    let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
+        return Err(error.into());
+    }
+
+    // Do not hash the same wrong password twice, which would also count as two failed logins.
+    if matches!(error, AuthError::Wrong)
+        && let Credentials::Password { user, .. } = credentials
+    {
+        let version = |view: &View| view.state.accounts.users.get(user.as_str()).map(|user| user.password_version);
+        if version(&fresh) == version(&view) {
+            return Err(error.into());
+        }
+    }
+
+    let caller = check_access(cx, credentials, &fresh, head, route).await?;
+    Ok((caller, fresh))
+}
+
+/// Checks the credentials and the route's required right against one view.
+async fn check_access(
+    cx: &Context,
+    credentials: &Credentials,
+    view: &View,
+    head: &Head,
+    route: &Route,
+) -> Result<Caller, AuthError> {
+    let queue = if shedding::is_for_agents(route) { PasswordQueue::Agents } else { PasswordQueue::General };
+    let caller = cx.access.authenticate_in(queue, credentials, &view.state, head.peer).await?;
+    if (caller.closing && route.needs != Needs::Job) || (caller.is_lapsed && !route.is_for_lapsed) {
+        return Err(AuthError::Wrong);
+    }
+
+    if let Needs::Right(right) = route.needs
+        && let Err(forbidden) = caller.must(right)
+        && !(route.is_for_owners && owner::owned_by(&view.state, &caller.actor.user).next().is_some())
+    {
+        return Err(forbidden);
+    }
+    Ok(caller)
+}
+
+fn is_read(head: &Head, route: &Route) -> bool {
+    head.method == Method::GET || head.method == Method::HEAD || route.is_read_only
+}
+
+/// Returns the requested read consistency. `?consistency=stale` is for clients that prefer old data to an error.
+///
+/// # Errors
+/// Fails if the parameter is neither `stale` nor `linearizable`.
+pub fn consistency(head: &Head) -> Result<Consistency, BadRequest> {
+    match head.param("consistency") {
+        None | Some("linearizable" | "") => Ok(Consistency::Linearizable),
+        Some("stale") => Ok(Consistency::Stale),
+        Some(other) => {
+            let what = format!("expected linearizable or stale, not {other:?}");
+            Err(BadRequest::BadQuery { name: "consistency", what })
+        }
+    }
+}

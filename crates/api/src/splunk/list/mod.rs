@@ -1,0 +1,224 @@
+//! Lists of entries. The first pass over the rows counts them and checks their order; the second writes them.
+//!
+//! If the requested order differs from the stored order, the list is sorted in several passes, each of which buffers
+//! and writes a limited number of rows. Memory use therefore depends on the page size, not on the length of the list.
+
+pub(super) mod filter;
+pub(super) mod query;
+pub(super) mod sort;
+
+use futures_util::stream;
+use quartermaster_replica::View;
+use query::{ListQuery, SortMode};
+use sort::{Key, Next, Order, number};
+use tokio::sync::mpsc;
+
+use super::params::Mode;
+use super::render;
+use super::render::entries::{RenderContext, Row};
+use super::render::stream::{CHUNKS_WAITING, ChunkWriter, Gone};
+use super::render::value::{Feed, Value};
+use super::routes::{Collection, Kind};
+use crate::auth::Caller;
+use crate::response::Response;
+
+/// Number of rows that are read before yielding to other tasks.
+const ROWS_PER_YIELD: usize = 500;
+/// Maximum number of rows in a list that is buffered in memory.
+const MAX_SHORT_ROWS: usize = 1_000;
+/// Maximum number of rows that a sorting pass keeps, about three megabytes of names. Longer lists take several passes.
+const MAX_KEPT_ROWS: usize = 20_000;
+
+/// The page size in the response to a client that asked for all entries, as the product writes it. Clients divide by it.
+const ALL_PER_PAGE: usize = 10_000_000;
+
+/// A request for a list.
+pub(super) struct ListRequest {
+    /// The state to read.
+    pub(super) view: View,
+    /// The collection to list.
+    pub(super) collection: &'static Collection,
+    /// The authenticated caller.
+    pub(super) caller: Caller,
+    /// The filter, the order and the page.
+    pub(super) query: ListQuery,
+    /// The base URL of all links.
+    pub(super) base: String,
+    /// The format of the response.
+    pub(super) mode: Mode,
+}
+
+/// The response to a request for a list. A long list is streamed.
+pub(super) async fn reply(request: ListRequest) -> Response {
+    let mode = request.mode;
+    if is_short(&request) {
+        let mut writer = ChunkWriter::default();
+        return match write(&request, &mut writer).await {
+            Ok(()) | Err(Gone) => render::response(mode, hyper::StatusCode::OK, writer.text),
+        };
+    }
+    let (sender, waiting) = mpsc::channel(CHUNKS_WAITING);
+    tokio::spawn(async move {
+        let mut writer = ChunkWriter::to(sender);
+        let written = write(&request, &mut writer).await;
+        if written.is_err() || writer.flush().await.is_err() {
+            tracing::debug!(list = request.collection.path, "the client disconnected before the end of a list");
+        }
+    });
+    let chunks =
+        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+    render::with_headers(Response::stream(render::media_type(mode), Box::pin(chunks)))
+}
+
+fn is_short(request: &ListRequest) -> bool {
+    let state = &request.view.state;
+    let context = RenderContext::new(state, request.collection, &request.caller);
+    let rows = request.query.count.unwrap_or(usize::MAX).min(context.size());
+    // A pool names each slave that used it.
+    let used_by = if request.collection.kind == Kind::Pools { state.slaves.len() } else { 0 };
+    rows.saturating_add(used_by) <= MAX_SHORT_ROWS
+}
+
+type Rows<'a> = Box<dyn Iterator<Item = Row<'a>> + Send + 'a>;
+
+/// The rows that match, in the order of the state.
+fn rows<'a>(context: &'a RenderContext<'a>, query: &'a ListQuery) -> Rows<'a> {
+    Box::new(context.walk().filter(move |row| matches(context, query, row)))
+}
+
+/// Lets other tasks run after every [`ROWS_PER_YIELD`] rows.
+async fn yield_periodically(at: usize) {
+    if at % ROWS_PER_YIELD == ROWS_PER_YIELD - 1 {
+        tokio::task::yield_now().await;
+    }
+}
+
+async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), Gone> {
+    let context = RenderContext::new(&request.view.state, request.collection, &request.caller);
+    let query = &request.query;
+    let (total, order) = survey(&context, query).await;
+    let mut feed = feed(&context, request.base.clone(), total);
+    feed.per_page = query.count.unwrap_or(ALL_PER_PAGE);
+    feed.offset = query.offset;
+    render::begin(request.mode, &mut writer.text, &feed);
+    let mut page = Page { context: &context, query, mode: request.mode, feed: &feed, writer, written: 0 };
+    match order {
+        None => {
+            for row in rows(&context, query).skip(query.offset).take(query.count.unwrap_or(usize::MAX)) {
+                page.entry(&row).await?;
+            }
+        }
+        Some(order) => page.in_order(&order, MAX_KEPT_ROWS).await?,
+    }
+    render::end(request.mode, &mut writer.text, &feed);
+    Ok(())
+}
+
+/// The page that is being written.
+struct Page<'a> {
+    context: &'a RenderContext<'a>,
+    query: &'a ListQuery,
+    mode: Mode,
+    feed: &'a Feed,
+    writer: &'a mut ChunkWriter,
+    written: usize,
+}
+
+impl Page<'_> {
+    async fn entry(&mut self, row: &Row<'_>) -> Result<(), Gone> {
+        let mut entry = self.context.entry(row);
+        self.query.search.use_new_names(&mut entry.content);
+        self.query.keep_fields(&mut entry.content);
+        render::entry(self.mode, self.writer, (self.feed, &entry, self.written), self.context.state).await?;
+        yield_periodically(self.written).await;
+        self.written += 1;
+        Ok(())
+    }
+
+    /// Writes the rows in an order that is not that of the state. Each pass keeps the next `most` of them.
+    async fn in_order(&mut self, order: &Order, most: usize) -> Result<(), Gone> {
+        let (context, query) = (self.context, self.query);
+        let end = query.offset.saturating_add(query.count.unwrap_or(usize::MAX)).min(self.feed.total);
+        let (mut passed, mut after) = (0, None);
+        while passed < end {
+            let mut next = Next::new(after, most.min(end - passed));
+            for (at, row) in rows(context, query).enumerate() {
+                next.offer((key(context, query, order, &row), at), row);
+                yield_periodically(at).await;
+            }
+            let (kept, last) = next.rows();
+            debug_assert!(!kept.is_empty(), "the state does not change, so the rows that were counted are there");
+            if kept.is_empty() {
+                return Ok(());
+            }
+            after = last;
+            for row in &kept {
+                if passed >= query.offset {
+                    self.entry(row).await?;
+                }
+                passed += 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The feed of a collection with `total` entries.
+pub(super) fn feed(context: &RenderContext<'_>, base: String, total: usize) -> Feed {
+    Feed {
+        title: context.collection.title,
+        base,
+        path: format!("/services/{}", context.collection.path),
+        updated: render::updated(context.state.now),
+        links: context.collection.feed_links().to_vec(),
+        total,
+        per_page: 30,
+        offset: 0,
+    }
+}
+
+fn matches(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> bool {
+    query.search.is_all() || query.search.matches(&context.name(row), &context.content(row))
+}
+
+/// The text that a row is sorted by.
+fn sorted_by(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> String {
+    match &query.sort_key {
+        None => context.name(row).to_string(),
+        Some(key) => context.content(row).get(key.as_str()).map(Value::sorted_by).unwrap_or_default(),
+    }
+}
+
+fn key(context: &RenderContext<'_>, query: &ListQuery, order: &Order, row: &Row<'_>) -> Key {
+    order.key(&sorted_by(context, query, row))
+}
+
+/// Returns the number of matching rows, and the requested order unless they are already in it.
+async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Option<Order>) {
+    // The names of messages mean nothing, so unless the client asks for an order, messages are listed by subject.
+    let any_order = context.collection.kind == Kind::Messages && !query.ordered;
+    let numbers = query.sort_mode == SortMode::Auto && !any_order && are_numbers(context, query).await;
+    let order = Order::new(query, numbers);
+    let (mut total, mut in_order, mut last) = (0, true, None::<Key>);
+    for row in rows(context, query) {
+        if in_order && !any_order {
+            let key = key(context, query, &order, &row);
+            in_order = last.is_none_or(|last| last <= key);
+            last = Some(key);
+        }
+        yield_periodically(total).await;
+        total += 1;
+    }
+    (total, (!in_order).then_some(order))
+}
+
+/// Returns true if all rows are sorted by numbers. Stops at the first one that is not.
+async fn are_numbers(context: &RenderContext<'_>, query: &ListQuery) -> bool {
+    for (at, row) in rows(context, query).enumerate() {
+        if number(&sorted_by(context, query, &row)).is_none() {
+            return false;
+        }
+        yield_periodically(at).await;
+    }
+    true
+}

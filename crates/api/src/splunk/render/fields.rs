@@ -1,0 +1,292 @@
+//! The content of each entry: the keys of version 6.2, plus those that later clients read. A renamed key is written under
+//! both names, so that old and new clients work.
+
+use quartermaster_core::domain::account::right::rights_of;
+use quartermaster_core::domain::license::stack::Stack;
+use quartermaster_core::domain::license::warning::{self, FeatureStatus};
+use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseId, LicenseStatus};
+use quartermaster_core::domain::name::{Name, Set, from_hex, hex};
+use quartermaster_core::domain::pool::{self, Pool, Quota};
+use quartermaster_core::domain::slave::Slave;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::usage::placement;
+use quartermaster_core::projection::groups::GroupView;
+use quartermaster_core::projection::messages::MessageView;
+use quartermaster_core::projection::slaves;
+
+use super::entries::{RenderContext, Row};
+use super::value::{Content, Value};
+use crate::Dialect as _;
+use crate::rights::privileges;
+use crate::splunk::Splunk;
+
+/// The time that means "never": the last second of a signed 32-bit number.
+const PERPETUAL: u64 = 2_147_483_647;
+/// The timeouts that a slave would have, in seconds. There is no such connection here.
+const TIMEOUT_S: u64 = 30;
+
+/// A row's content.
+pub(in crate::splunk) fn content(context: &RenderContext<'_>, row: &Row<'_>) -> Content {
+    let state = context.state;
+    match row {
+        Row::Group(group) => of_group(group),
+        Row::License(license) => of_license(license, state),
+        Row::Local(slave) => of_local(slave.map(AsRef::as_ref), state),
+        Row::Message(message) => of_message(message),
+        Row::Pool(pool) => of_pool(pool, context),
+        Row::Slave(slave) => of_slave(slave.map(AsRef::as_ref), context),
+        Row::Stack(stack) => of_stack(stack),
+        Row::Usage => of_usage(context),
+        Row::Server => of_server(context),
+        Row::Endpoint(_) => Content::new(),
+        Row::User(name) => of_user(name, state),
+    }
+}
+
+fn of_group(group: &GroupView) -> Content {
+    Content::from([("is_active", Value::Flag(group.is_active)), ("stack_ids", Value::list(&group.stacks))])
+}
+
+/// The name of a built-in license: 64 letters, which monitoring tools skip by name.
+fn builtin_name(license: &License) -> Option<String> {
+    let is = |grant: BuiltinGrant| license.format == Format::Builtin && license.id == grant.id();
+    if is(BuiltinGrant::SplunkFree) {
+        Some("F".repeat(64))
+    } else if is(BuiltinGrant::SplunkForwarder) {
+        Some("F".repeat(63) + "D")
+    } else {
+        None
+    }
+}
+
+/// A license's name: the hash of its signed bytes, or a built-in one's own.
+pub(in crate::splunk) fn license_name(license: &License) -> Name {
+    builtin_name(license).unwrap_or_else(|| hex(&license.id).to_ascii_uppercase()).into()
+}
+
+/// The ID of the license with a name, in any case.
+pub(in crate::splunk) fn license_id(name: &str) -> Option<LicenseId> {
+    let upper = name.to_ascii_uppercase();
+    if upper.len() == 64 && upper.starts_with(&"F".repeat(63)) {
+        match upper.as_bytes().last() {
+            Some(b'F') => return Some(BuiltinGrant::SplunkFree.id()),
+            Some(b'D') => return Some(BuiltinGrant::SplunkForwarder.id()),
+            _ => {}
+        }
+    }
+    from_hex(name)
+}
+
+/// Returns true if a license has a quota. Licenses of other products have none, and do not exist in this API.
+pub(in crate::splunk) fn is_metered(license: &License) -> bool {
+    license.meters().next().is_some()
+}
+
+fn seconds(moment: Moment) -> Value {
+    Value::Number(if moment == quartermaster_core::domain::time::NEVER { PERPETUAL } else { moment.seconds() })
+}
+
+fn of_license(license: &License, state: &State) -> Content {
+    let status = match license.status(state, state.now) {
+        LicenseStatus::Valid => "VALID",
+        // There are only two statuses, and a license that does not count must not look valid.
+        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "EXPIRED",
+    };
+    let mut content = Content::from([
+        ("add_ons", Value::Nothing),
+        ("creation_time", seconds(license.created)),
+        ("expiration_time", seconds(license.expires)),
+        ("guid", Value::Text(license.issue.clone())),
+        ("is_unlimited", Value::Flag(false)),
+        ("label", Value::Text(license.label.clone())),
+        ("license_hash", Value::Text(license_name(license))),
+        ("status", Value::text(status)),
+        ("type", Value::Text(license.kind.clone())),
+    ]);
+    if let Some(meter) = license.meters().next() {
+        content.insert("features", Value::list(&meter.features));
+        content.insert("group_id", Value::Text(meter.group.clone()));
+        content.insert("max_violations", Value::Number(meter.max_violations.into()));
+        content.insert("quota", Value::Number(meter.quota_bytes));
+        content.insert("sourcetypes", Value::list(&meter.sourcetypes));
+        content.insert("stack_id", Value::Text(meter.stack.clone()));
+        content.insert("window_period", Value::Number(meter.window_days.into()));
+    }
+    content
+}
+
+/// A feature's state as the vendor writes it.
+const fn feature(status: FeatureStatus) -> &'static str {
+    match status {
+        FeatureStatus::Enabled => "ENABLED",
+        FeatureStatus::DisabledDueToLicense => "DISABLED_DUE_TO_LICENSE",
+        FeatureStatus::DisabledDueToViolation => "DISABLED_DUE_TO_VIOLATION",
+    }
+}
+
+/// The valid licenses of the active group.
+fn keys_in_use(state: &State) -> Vec<&License> {
+    let counts = |license: &&License| {
+        license.meters().any(|meter| meter.group == state.licensing.active_group)
+            && license.status(state, state.now) == LicenseStatus::Valid
+    };
+    state.licensing.licenses.values().map(AsRef::as_ref).filter(counts).collect()
+}
+
+fn of_local(slave: Option<&Slave>, state: &State) -> Content {
+    let local = slaves::local(state, slave);
+    let contact = seconds(slave.map_or(state.now, |slave| slave.last_report));
+    let features = local.features.iter().map(|(name, status)| (name.clone(), Value::text(feature(status))));
+    let master = Value::Text(slaves::master_id(state));
+    Content::from([
+        ("add_ons", Value::Nothing),
+        ("connection_timeout", Value::Number(TIMEOUT_S)),
+        ("features", Value::Dict(features.collect())),
+        ("guid", Value::Text(local.id.clone())),
+        ("last_manager_contact_attempt_time", contact.clone()),
+        ("last_manager_contact_success_time", contact.clone()),
+        ("last_master_contact_attempt_time", contact.clone()),
+        ("last_master_contact_success_time", contact),
+        ("last_trackerdb_service_time", seconds(state.now)),
+        ("license_keys", Value::List(keys_in_use(state).into_iter().map(license_name).collect())),
+        ("manager_guid", master.clone()),
+        ("manager_uri", Value::text("self")),
+        ("master_guid", master),
+        ("master_uri", Value::text("self")),
+        ("peer_id", Value::Text(local.id.clone())),
+        ("peer_label", Value::Text(local.label.clone())),
+        ("receive_timeout", Value::Number(TIMEOUT_S)),
+        ("send_timeout", Value::Number(TIMEOUT_S)),
+        ("slave_id", Value::Text(local.id)),
+        ("slave_label", Value::Text(local.label)),
+        ("squash_threshold", Value::Number(state.settings.squash_threshold.into())),
+        ("warning_count", Value::Number(local.warnings as u64)),
+    ])
+}
+
+fn of_message(message: &MessageView) -> Content {
+    Content::from([
+        ("category", Value::text(message.category.name())),
+        ("create_time", seconds(message.created)),
+        ("description", Value::text(message.description.as_str())),
+        ("peer_id", Value::Text(message.slave.clone())),
+        ("pool_id", Value::Text(message.pool.clone())),
+        ("severity", Value::text(message.category.severity())),
+        ("slave_id", Value::Text(message.slave.clone())),
+        ("stack_id", Value::Text(message.stack.clone())),
+    ])
+}
+
+fn of_pool(pool: &Pool, context: &RenderContext<'_>) -> Content {
+    let members = Value::List(pool.members.written().into_iter().map(Name::from).collect());
+    let quota = match pool.quota {
+        Quota::Max => Value::text("MAX"),
+        Quota::Bytes(bytes) => Value::Number(bytes),
+    };
+    let effective = pool::effective_quota(context.state, pool, &context.sized);
+    Content::from([
+        ("description", Value::Text(pool.description.clone())),
+        ("effective_quota", Value::Number(effective)),
+        ("is_unlimited", Value::Flag(false)),
+        ("peers", members.clone()),
+        ("peers_usage_bytes", Value::UsedBy(pool.uid)),
+        ("quota", quota),
+        ("slaves", members),
+        ("slaves_usage_bytes", Value::UsedBy(pool.uid)),
+        ("stack_id", Value::Text(pool.stack.clone())),
+        ("used_bytes", Value::Number(pool.used.on(context.state.calendar.today))),
+    ])
+}
+
+fn of_slave(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content {
+    let state = context.state;
+    let (id, label, requested_pool, warnings) = match slave {
+        Some(slave) => (&slave.id, &slave.label, &*slave.requested_pool, warning::of_slave(state, slave).len()),
+        None => (&context.master, &state.cluster_name, "", slaves::local(state, None).warnings),
+    };
+    let (pools, stacks): (Vec<_>, Vec<_>) = slaves::pools_of(state, id).map(|pool| (&pool.name, &pool.stack)).unzip();
+    Content::from([
+        ("active_pool_ids", Value::list(placement::pool_of(state, id, requested_pool).map(|pool| &pool.name))),
+        ("label", Value::Text(label.clone())),
+        ("pool_ids", Value::list(pools)),
+        ("stack_ids", Value::list(stacks)),
+        ("warning_count", Value::Number(warnings as u64)),
+    ])
+}
+
+fn of_stack(stack: &Stack) -> Content {
+    Content::from([
+        ("is_unlimited", Value::Flag(false)),
+        ("label", Value::Text(stack.label.clone())),
+        ("max_violations", Value::Number(stack.max_violations.into())),
+        ("quota", Value::Number(stack.quota_bytes)),
+        ("type", Value::Text(stack.kind.clone())),
+        ("window_period", Value::Number(stack.window_days.into())),
+    ])
+}
+
+fn of_usage(context: &RenderContext<'_>) -> Content {
+    let state = context.state;
+    let stacks = || state.licensing.active_stacks.iter().filter_map(|stack| state.licensing.stacks.get(stack));
+    let used = stacks().map(|stack| stack.used.on(state.calendar.today)).fold(0, u64::saturating_add);
+    let quota = stacks().map(|stack| stack.quota_bytes).fold(0, u64::saturating_add);
+    Content::from([
+        ("peers_usage_bytes", Value::Number(used)),
+        ("quota", Value::Number(quota)),
+        ("slaves_usage_bytes", Value::Number(used)),
+    ])
+}
+
+fn of_server(context: &RenderContext<'_>) -> Content {
+    let state = context.state;
+    let keys = keys_in_use(state);
+    let labels: Set<Name> = keys.iter().map(|license| license.label.clone()).collect();
+    let active = |group: &str| Value::Flag(*state.licensing.active_group == *group);
+    let guid = || Value::Text(context.master.clone());
+    let itself = || Value::text("self");
+    Content::from([
+        ("activeLicenseGroup", Value::Text(state.licensing.active_group.clone())),
+        ("activeLicenseSubgroup", Value::text("Production")),
+        ("build", Value::text(crate::splunk::BUILD)),
+        ("cpu_arch", Value::text(std::env::consts::ARCH)),
+        ("guid", guid()),
+        ("isFree", active("Free")),
+        ("isTrial", active("Trial")),
+        ("licenseKeys", Value::List(keys.iter().map(|license| license_name(license)).collect())),
+        ("licenseState", Value::text(if keys.is_empty() { "EXPIRED" } else { "OK" })),
+        ("license_labels", Value::list(&labels)),
+        ("manager_guid", guid()),
+        ("manager_uri", itself()),
+        ("master_guid", guid()),
+        ("master_uri", itself()),
+        ("mode", Value::text("normal")),
+        ("os_name", Value::text("Linux")),
+        ("product_type", Value::text("enterprise")),
+        ("serverName", Value::Text(state.cluster_name.clone())),
+        ("server_roles", Value::List(vec!["license_master".into(), "license_manager".into()])),
+        ("version", Value::text(crate::splunk::VERSION)),
+    ])
+}
+
+/// An account, with the product's names for what it may do. Keys that have no meaning here are empty.
+fn of_user(name: &Name, state: &State) -> Content {
+    let accounts = &state.accounts;
+    let user = accounts.users.get(name);
+    let groups = accounts.user_groups.of_user(name).filter_map(|group| accounts.user_groups.get(group));
+    let own = user.into_iter().flat_map(|user| &user.roles);
+    let roles: Set<Name> = own.chain(groups.flat_map(|group| &group.roles)).cloned().collect();
+    let rights = user.map(|user| rights_of(state, name, user)).unwrap_or_default();
+    let capabilities = privileges(Splunk::NAME, &rights).into_iter().map(Name::from).collect();
+    let nothing = || Value::text("");
+    Content::from([
+        ("capabilities", Value::List(capabilities)),
+        ("defaultApp", nothing()),
+        ("email", nothing()),
+        ("realname", nothing()),
+        ("roles", Value::list(&roles)),
+        ("type", Value::text("Splunk")),
+        ("tz", nothing()),
+        ("username", Value::Text(name.clone())),
+    ])
+}

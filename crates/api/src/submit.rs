@@ -1,0 +1,214 @@
+//! Submits commands to the replicated log, together with the idempotency key and origin from the request's headers.
+
+use hyper::header::USER_AGENT;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::engine::origin::{MAX_REASON_CHARS, Origin, client_address};
+use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::license::outlook;
+use quartermaster_core::domain::name::MAX_NAME_CHARS;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_replica::{Consistency, Reply, Unavailable, View};
+
+use super::error::{ApiError, BadRequest};
+use super::request::Head;
+use super::{Call, Context, condition};
+use crate::auth::Credentials;
+
+/// Maximum length of an `Idempotency-Key`.
+pub const MAX_IDEMPOTENCY_KEY_BYTES: usize = 255;
+
+/// The header in which a user gives a reason for the audit trail.
+const REASON: &str = "quartermaster-reason";
+
+/// Returns the request's id, address, client and reason for the audit trail.
+///
+/// # Errors
+/// Fails if the reason is too long or is not printable UTF-8.
+pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
+    let invalid_reason = || BadRequest::BadHeader {
+        name: "Quartermaster-Reason",
+        what: format!("expected at most {MAX_REASON_CHARS} printable UTF-8 characters"),
+    };
+    let reason = match head.headers.get(REASON) {
+        Some(value) => std::str::from_utf8(value.as_bytes()).map_err(|_not_utf8| invalid_reason())?.trim(),
+        None => "",
+    };
+    if reason.chars().count() > MAX_REASON_CHARS || reason.chars().any(char::is_control) {
+        return Err(invalid_reason());
+    }
+
+    let client = head.header(USER_AGENT).unwrap_or_default();
+    Ok(Origin {
+        request: head.id_text().into(),
+        address: client_address(RULES_6, head.peer),
+        client: client.chars().take(MAX_NAME_CHARS).collect::<String>().into(),
+        reason: reason.into(),
+    })
+}
+
+/// Returns the error for a feature that requires a newer rules version than the cluster runs.
+#[must_use]
+pub(super) fn needs_upgrade(what: &str) -> Unavailable {
+    Unavailable::NeedsUpgrade(format!(
+        "{what} requires an upgrade of every node, followed by `quartermaster cluster upgrade`"
+    ))
+}
+
+/// Returns the request's idempotency key. `body` must not contain secrets, because its hash is written to the log.
+///
+/// # Errors
+/// Fails if the header is empty or too long.
+pub fn idempotency_key(head: &Head, body: &[u8]) -> Result<Option<IdempotencyKey>, BadRequest> {
+    let Some(value) = head.headers.get("idempotency-key") else { return Ok(None) };
+    let key = value.to_str().unwrap_or_default();
+    if key.is_empty() || key.len() > MAX_IDEMPOTENCY_KEY_BYTES {
+        let what = format!("expected 1 to {MAX_IDEMPOTENCY_KEY_BYTES} visible ASCII characters");
+        return Err(BadRequest::BadHeader { name: "Idempotency-Key", what });
+    }
+
+    // The hash lets `decide` tell a retry from a different request that reuses the key.
+    let path = head.path.join("/");
+    let hash = sha256(&[head.method.as_str().as_bytes(), b"\n", path.as_bytes(), b"\n", body]);
+    Ok(Some(IdempotencyKey { key: key.into(), body: hash }))
+}
+
+impl Call {
+    /// Submits a command on behalf of the caller, binding the idempotency key to `body`. A refusal is returned as an
+    /// [`ApiError`].
+    ///
+    /// This releases the call's view, because holding it would force the state machine to copy whatever it modifies.
+    /// Afterwards, use the reply's view instead.
+    ///
+    /// # Errors
+    /// Fails if the command is refused, or this node cannot serve it.
+    pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
+        if self.route.is_versioned {
+            command = condition::conditional(&self.head, self.view().state.rules, command)?;
+        }
+        if self.head.dry_run {
+            return preview(&self.cx, &self.head, &self.caller().actor, command).await;
+        }
+
+        let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
+        let mut key = idempotency_key(&self.head, body)?;
+        // A repeated heartbeat must renew again, or its response would promise a lease that began earlier. The
+        // keys of a long queue would also displace those of the account's checkouts.
+        if matches!(command, Command::Seat(SeatCommand::Heartbeat { .. })) {
+            key = None;
+        }
+
+        // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
+        let is_usage = matches!(command, Command::ReportUsage { .. });
+        let origin = if is_usage { None } else { Some(origin(&self.head)?) };
+        if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
+            return Err(needs_upgrade("giving a reason").into());
+        }
+
+        let reply = self.propose(origin.as_ref(), &command, key.as_ref());
+        drop(command);
+        self.check_reply(reply.await?, key.as_ref()).await
+    }
+
+    /// Proposes the command before the returned future is polled. The caller can then drop the command while it is
+    /// still in the CPU cache, instead of after the reply arrives.
+    fn propose<'a>(
+        &'a self,
+        origin: Option<&Origin>,
+        command: &Command,
+        key: Option<&IdempotencyKey>,
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'a> {
+        self.cx.replica.submit_from(origin, &self.caller().actor, key, command, self.head.deadline)
+    }
+
+    async fn check_reply(&self, reply: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
+        self.head.record.set(reply.seq);
+
+        if matches!(reply.outcome, Outcome::Refused(Refusal::CredentialStale))
+            && let Some(credentials) = &self.credentials
+        {
+            // This case is rare, so box its future to avoid enlarging the future of every write.
+            return Box::pin(self.submit_again(credentials, key, reply)).await;
+        }
+        check_outcome(reply)
+    }
+
+    /// Authenticates against the latest state and resubmits the command. The first attempt may have used a stale
+    /// version of a credential that is still valid.
+    async fn submit_again(
+        &self,
+        credentials: &Credentials,
+        key: Option<&IdempotencyKey>,
+        first: Reply,
+    ) -> Result<Reply, ApiError> {
+        let fresh = self.cx.replica.view(Consistency::Linearizable, self.head.deadline).await?;
+        let caller = self.cx.access.authenticate(credentials, &fresh.state, self.head.peer).await?;
+        if caller.actor == self.caller().actor {
+            return check_outcome(first);
+        }
+
+        // `submit` has dropped the command, so decode it from the intent that was proposed.
+        let command = first.command().map_err(|error| Unavailable::NotServing(error.to_string()))?;
+        submit(&self.cx, &self.head, &caller.actor, key, &command).await
+    }
+}
+
+/// Submits a command on behalf of an explicit actor, such as a user who is logging in.
+///
+/// # Errors
+/// Fails if the command is refused, or this node cannot serve it.
+pub async fn submit(
+    cx: &Context,
+    head: &Head,
+    actor: &Actor,
+    key: Option<&IdempotencyKey>,
+    command: &Command,
+) -> Result<Reply, ApiError> {
+    if head.dry_run {
+        return preview(cx, head, actor, command.clone()).await;
+    }
+
+    let origin = origin(head)?;
+    let reply = cx.replica.submit_from(Some(&origin), actor, key, command, head.deadline).await?;
+    head.record.set(reply.seq);
+    check_outcome(reply)
+}
+
+/// The states before and after a dry run.
+#[derive(Debug, Clone)]
+pub struct Preview {
+    pub before: View,
+    pub after: View,
+    /// The start time of the affected license, if it is in the future.
+    pub starts: Option<Moment>,
+}
+
+/// Decides a command against the latest state without proposing it.
+async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
+    let mut before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    // A view may lag by a second, but a real write would accept a license that has only just become valid.
+    if let Some(now) = cx.replica.now() {
+        before = before.exactly_at(now);
+    }
+
+    let reply = check_outcome(before.preview(actor, command))?;
+    let starts = outlook::later_start(&before.state, &reply.view.state);
+    head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));
+    Ok(reply)
+}
+
+fn check_outcome(reply: Reply) -> Result<Reply, ApiError> {
+    match &reply.outcome {
+        Outcome::Done(_) | Outcome::Counted(_) => Ok(reply),
+        Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
+        Outcome::Repeated { seq } => {
+            Err(Unavailable::NotServing(format!("cannot read record {seq}, which contains the result of this request"))
+                .into())
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! `login`, `logout` and `context`: manage saved logins and switch between clusters.
+
+use std::io::IsTerminal as _;
+
+use clap::{Args, Subcommand};
+use quartermaster_client::types::{Identity, Page, Token};
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Proxy, Request, Secret};
+use quartermaster_presentation::health::with_name;
+use serde_json::{Value, json};
+
+use super::token;
+use crate::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, new_credential, now};
+
+/// The label of a login's token, unless `--label` gives another.
+const LABEL: &str = "login";
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster login --addr https://n1:8089,https://n2:8089 --ca ca.pem --user admin
+  quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
+  quartermaster login --addr https://n1:8089 --ca ca.pem --token-file console.token
+  quartermaster context use test
+
+The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
+not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
+written to a file. Without a password, create a token in the console: it is stored as it is.";
+
+const CONTEXT_EXAMPLES: &str = "\
+Examples:
+  quartermaster context list
+  quartermaster context use test
+  quartermaster context delete test
+
+QUARTERMASTER_CONTEXT and QUARTERMASTER_ADDR override the current context in the shell that sets them.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Login {
+    #[command(flatten)]
+    token: token::Create,
+}
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = CONTEXT_EXAMPLES)]
+pub(crate) enum ContextCommand {
+    /// List the clusters that you have signed in to
+    #[command(visible_alias = "ls")]
+    List,
+    /// Switch to a context
+    Use {
+        /// Context name
+        name: String,
+    },
+    /// Delete a context without revoking its token; run `logout` first to revoke it
+    #[command(visible_alias = "rm")]
+    Delete {
+        /// Context name
+        name: String,
+    },
+}
+
+const COLUMNS: [Field; 6] = [
+    ("CURRENT", "/current", Kind::Plain),
+    ("NAME", "/name", Kind::Plain),
+    ("USER", "/user", Kind::Plain),
+    ("SIGNED IN", "/signed_in", Kind::Plain),
+    ("UNTIL", "/expires", Kind::Time),
+    ("ADDRESSES", "/addr", Kind::Plain),
+];
+
+impl Login {
+    pub(crate) async fn run(mut self, context: &Context) -> Result<(), Failure> {
+        if !context.client.has_secret_file() {
+            check_reachable(context).await.map_err(|failure| context.client.explain(failure))?;
+        }
+        let options = context.client.for_login()?;
+        let client = options.connect()?;
+        let identity = client.whoami().await.map_err(|error| options.explain(error.into()))?;
+        let user = identity.username.clone();
+        if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
+            return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
+        }
+        if self.token.label.is_empty() {
+            LABEL.clone_into(&mut self.token.label);
+        }
+        // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
+        // because a user who only takes seats may not read the cluster.
+        let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
+        let login = Stored {
+            addr: client.nodes(),
+            user: user.clone(),
+            ca: context.client.ca_text()?,
+            tls_server_name: context.client.tls_server_name().map(str::to_owned),
+            proxy: context.client.proxy_url().map(str::to_owned),
+            ..Stored::default()
+        };
+
+        // A restricted token cannot create another one.
+        if self.token.out.is_none()
+            && let Some(Token { expires, .. }) = own_restricted_token(&client, &identity).await
+        {
+            let token = client.bearer().map(|token| token.expose().to_owned());
+            let login = Stored { token, expires, ..login };
+            announce(context, &user, store(context, login, cluster)?).await;
+            return Ok(());
+        }
+
+        let made = self.token.request(context, &client).await?;
+        let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
+        let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
+        let login = Stored { token, expires, is_private, ..login };
+        // The token is printed before it is stored, so that a failure leaves the previous login as it was.
+        let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
+        let is_unread = shown == Err(Failure::broken_pipe());
+        if !is_unread && let Err(failure) = shown {
+            return Err(new_credential::revoke_token(&client, id, failure).await);
+        }
+        match store(context, login, cluster) {
+            Ok(stored) => {
+                announce(context, &user, stored).await;
+                Ok(())
+            }
+            Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
+            Err(failure) => {
+                context.out.say(&format!("warning: the login was not saved: {}", failure.message));
+                let Some(made) = unshown else { return Ok(()) };
+                self.token.hand_over(context, &client, made).await
+            }
+        }
+    }
+}
+
+/// Returns the token that the client uses, if it is a restricted one.
+async fn own_restricted_token(client: &Client, identity: &Identity) -> Option<Token> {
+    let id = identity.token_id?;
+    let list = Request::get(["tokens"]).query("user", &identity.username).query("all", true);
+    let tokens: Page<Token> = client.send(list).await.ok()?.read().ok()?;
+    tokens.items.into_iter().find(|token| token.id == id && token.restricted)
+}
+
+/// Prints the result of [`store`], and revokes the login that it replaced.
+async fn announce(context: &Context, user: &str, (mut lines, replaced): (Vec<String>, Option<Stored>)) {
+    lines[0].insert_str(0, &format!("signed in as {user}; "));
+    lines.iter().for_each(|line| context.out.say(line));
+    revoke_replaced(context, replaced).await;
+}
+
+/// Checks that a node responds, so that nobody types a password only to learn that the address is wrong.
+async fn check_reachable(context: &Context) -> Result<(), Failure> {
+    match context.client.connect_anonymously()?.whoami().await {
+        Err(error) if !error.is_denied() => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Stores a login. Returns the lines to tell the user, and the login that it replaces.
+fn store(
+    context: &Context,
+    mut login: Stored,
+    cluster: Option<String>,
+) -> Result<(Vec<String>, Option<Stored>), Failure> {
+    let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
+    let cluster = cluster.unwrap_or_else(|| host.clone());
+    Contexts::change(|contexts| {
+        let (asked, known) = (context.client.context_name(), contexts.name_for(&login.addr).map(String::as_str));
+        let is_same_cluster = |other: &Stored| login.ca.is_some() && other.ca == login.ca;
+        let name = match asked.or(known) {
+            Some(name) => name.to_owned(),
+            None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
+            None => format!("{cluster}@{host}"),
+        };
+        // Signing in at one of a context's nodes keeps the addresses of the others.
+        let before = contexts.by_name.get(&name).filter(|before| before.has_all(&login.addr) && before.ca == login.ca);
+        if let Some(before) = before {
+            login.addr.clone_from(&before.addr);
+        }
+        let replaced = contexts.by_name.insert(name.clone(), login);
+        // A shell that has selected its own cluster must not redirect the commands of all other shells.
+        let summary = match contexts.current.as_ref().filter(|current| is_shell_pinned() && **current != name) {
+            Some(current) => format!("saved as context {name}; other shells still use context {current}"),
+            None => switch(contexts, &name),
+        };
+        Ok(([vec![summary], contexts.override_warnings(&name)].concat(), replaced))
+    })
+}
+
+/// Makes `name` the current context, and returns a message that says so.
+fn switch(contexts: &mut Contexts, name: &str) -> String {
+    contexts.current = Some(name.to_owned());
+    if contexts.in_effect().is_some_and(|used| used == name) {
+        format!("now using context {name}")
+    } else {
+        format!("other shells now use context {name}, but this shell does not")
+    }
+}
+
+/// Revokes the token of a replaced login, unless a script may have a copy. The request goes only to the token's
+/// own addresses, which may be those of another cluster.
+async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
+    const SEE: &str = "see quartermaster token list";
+    let Some(Stored { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, .. }) = replaced
+    else {
+        return;
+    };
+    if expires.is_some_and(|end| end.millis() <= now().0) {
+        return;
+    }
+    if !is_private {
+        return context.out.say(&format!("the previous token stays valid, because it may be in use elsewhere; {SEE}"));
+    }
+    let config = ClientConfig {
+        nodes: addr,
+        ca_pem: ca.map(String::into_bytes),
+        credential: Credential::Bearer(Secret::new(&token)),
+        timeout: Some(context.client.timeout()),
+        ..ClientConfig::default()
+    };
+    let connect =
+        || Client::with_server_name(config, proxy.as_deref().map(Proxy::new).transpose()?, tls_server_name.as_deref());
+    match async { revoke_own(&connect()?).await }.await {
+        Ok(()) => context.out.say("the previous token was revoked"),
+        Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),
+    }
+}
+
+/// Revokes the token that a client signs in with. A token that is rejected already counts as revoked.
+async fn revoke_own(client: &Client) -> Result<(), ClientError> {
+    match client.logout().await {
+        Ok(()) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Revokes the stored token, and removes it. Addresses and CA stay for the next login.
+pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
+    let Some((name, client)) = context.client.stored_login()? else {
+        // With --addr, an unreadable file was only a warning so far. It may hold a valid token.
+        Contexts::read()?;
+        context.out.say("you are not signed in");
+        return Ok(());
+    };
+    revoke_own(&client).await.map_err(|error| {
+        let forget = with_name("context delete", &name, "");
+        Failure::from(error).hint(format!(
+            "the token is still valid: try again, or delete the context without revoking it: quartermaster {forget}"
+        ))
+    })?;
+    Contexts::change(|contexts| {
+        contexts.by_name.entry(name.clone()).and_modify(|stored| (stored.token, stored.expires) = (None, None));
+        Ok(())
+    })?;
+    context.out.say(&format!("signed out of {name}"));
+    Ok(())
+}
+
+impl ContextCommand {
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        let done = match self {
+            ContextCommand::List => return list(context),
+            ContextCommand::Use { name } => Contexts::change(|contexts| {
+                contexts.by_name.get(&name).ok_or_else(|| missing(&name))?;
+                Ok([vec![switch(contexts, &name)], contexts.override_warnings(&name)].concat())
+            }),
+            ContextCommand::Delete { name } => Contexts::change(|contexts| {
+                let deleted = contexts.by_name.remove(&name).ok_or_else(|| missing(&name))?;
+                contexts.current.take_if(|current| *current == name);
+                let note =
+                    if deleted.is_signed_in() { "; its token stays valid until it expires or is revoked" } else { "" };
+                Ok(vec![format!("deleted context {name}{note}")])
+            }),
+        };
+        done.map(|lines| lines.iter().for_each(|line| context.out.say(line)))
+    }
+}
+
+fn list(context: &Context) -> Result<(), Failure> {
+    let contexts = Contexts::read()?;
+    let out = context.out.if_empty("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
+    let row = |(name, stored): (&String, &Stored)| {
+        let Stored { addr, user, expires, .. } = stored;
+        let current = contexts.in_effect() == Some(name);
+        json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr })
+    };
+    out.list(&json!({ "items": contexts.by_name.iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)?;
+    if let Some(name) = contexts.current.clone().or_else(|| variable(CONTEXT_VARIABLE)) {
+        contexts.override_warnings(&name).iter().for_each(|warning| crate::print::say(warning));
+    }
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! The commands for users, roles, tokens and signing in.
+
+pub(super) mod login;
+pub(super) mod oidc;
+pub(super) mod role;
+pub(super) mod token;
+pub(super) mod user;
+pub(super) mod user_group;

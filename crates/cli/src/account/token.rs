@@ -1,0 +1,143 @@
+//! `token`: manages API tokens.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quartermaster_client::types::{NewToken, TokenAnswer};
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_presentation::fields::{name, pointer};
+use quartermaster_types::duration;
+
+use crate::print::{Field, Kind};
+use crate::warnings::{self, Object};
+use crate::{Context, Failure, Response, files, labels, new_credential};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster token create --restricted --label ci --ttl 90d --out ci.token
+  quartermaster token list
+  quartermaster token revoke 12";
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub(crate) enum TokenCommand {
+    /// List your tokens, or all tokens if you have the `manage_users` permission
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only list this user's tokens
+        #[arg(long = "of", value_name = "NAME")]
+        owner: Option<String>,
+    },
+    /// Create a token, which is shown only once
+    #[command(visible_alias = "add")]
+    Create(Create),
+    /// Revoke a token
+    #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
+    Revoke {
+        /// Token ID or label
+        id: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// Label that describes the token's purpose
+    #[arg(long, default_value = "")]
+    pub(crate) label: String,
+    /// Lifetime of the token, such as 12h or 90d
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
+    ttl: Option<Duration>,
+    /// Do not allow the token to set passwords or create tokens, users or tickets; it can still take seats
+    #[arg(long)]
+    restricted: bool,
+    /// Account that owns the token [default: yours]
+    #[arg(long = "of", value_name = "NAME")]
+    pub(crate) owner: Option<String>,
+    /// Write the token to this file, readable only by you [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+}
+
+const COLUMNS: [Field; 8] = [
+    ("ID", pointer!(Token.id), Kind::Plain),
+    ("USER", pointer!(Token.user), Kind::Plain),
+    ("KIND", pointer!(Token.kind), Kind::Plain),
+    ("LABEL", pointer!(Token.label), Kind::Plain),
+    ("CREATED", pointer!(Token.created), Kind::Time),
+    ("EXPIRES", pointer!(Token.expires), Kind::Time),
+    ("LAST USED", pointer!(Token.last_used), Kind::Time),
+    ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
+];
+
+impl TokenCommand {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        match self {
+            TokenCommand::List { owner } => {
+                warnings::unknown(&client, Object::User, owner.as_deref()).await;
+                let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
+                context.out.if_empty("no tokens found").list(&client.send(request).await?.json()?, &COLUMNS)
+            }
+            TokenCommand::Create(create) => {
+                create.hand_over(context, &client, create.request(context, &client).await?).await
+            }
+            TokenCommand::Revoke { id } => {
+                let id = labels::token(&client, id).await?;
+                client.revoke_token(id).await?;
+                context.out.say(&format!("revoked token {id}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Create {
+    pub(crate) async fn request(&self, context: &Context, client: &Client) -> Result<Response<TokenAnswer>, Failure> {
+        self.out.as_deref().filter(|_| !context.client.is_dry_run()).map(new_credential::check_writable).transpose()?;
+        let token = NewToken {
+            user: self.owner.clone(),
+            label: self.label.clone(),
+            ttl_ms: self.ttl.map(duration::millis),
+            restricted: self.restricted,
+        };
+        Response::to(Request::create_token(&token), client).await.map_err(|error| {
+            // A node before 0.4 does not know the field, and rejects the body.
+            let is_too_old =
+                self.restricted && matches!(&error, ClientError::Refused { error, .. } if error.code == "bad_body");
+            let failure = Failure::from(error);
+            if is_too_old { failure.hint("restricted tokens require version 0.4 on every node") } else { failure }
+        })
+    }
+
+    /// Outputs the token, and revokes it if that fails.
+    pub(crate) async fn hand_over(
+        &self,
+        context: &Context,
+        client: &Client,
+        made: Response<TokenAnswer>,
+    ) -> Result<(), Failure> {
+        let id = made.facts.id;
+        match self.show(context, made) {
+            Err(failure) if !context.client.is_dry_run() => {
+                let is_unread = failure == Failure::broken_pipe();
+                let failure = if is_unread { Failure::failed("standard output is closed") } else { failure };
+                Err(new_credential::revoke_token(client, id, failure).await)
+            }
+            shown => shown,
+        }
+    }
+
+    /// Prints the token, or writes it to its file.
+    pub(crate) fn show(&self, context: &Context, made: Response<TokenAnswer>) -> Result<(), Failure> {
+        let line = format!("{}\n", made.token);
+        context.out.say(&format!("created token {}; it is shown only once", made.facts.id));
+        let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
+        let facts = made.without(name!(TokenAnswer.token));
+        if context.client.is_dry_run() {
+            return context.out.one(&facts, &COLUMNS);
+        }
+        files::write_new(path, line.as_bytes(), true)?;
+        new_credential::keep_if_shown(path, context.out.one(&facts, &COLUMNS))
+    }
+}

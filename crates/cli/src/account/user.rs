@@ -1,0 +1,302 @@
+//! `user`: manages users and shows their permissions.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
+use quartermaster_client::{Client, Request, Secret};
+use quartermaster_presentation::fields::pointer;
+
+use super::oidc;
+use crate::account::oidc::TrustChange;
+use crate::list::Names;
+use crate::print::{Field, Kind, Output, format_cell, grid, lines};
+use crate::search::Search;
+use crate::{Context, Failure, Response, labels, list, prompt, warnings};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster user list
+  quartermaster user show jane
+  quartermaster user create jane --role operator
+  quartermaster user create idx7 --role reporter --slave web-1 --new-password-file idx7.password
+  quartermaster user create watcher --role reporter --source splunk-eu --no-password
+  quartermaster user create batch --role seat_holder --no-password
+  quartermaster user trust batch --provider ci --claim project_id=42
+  quartermaster user untrust batch --provider ci --claim project_id=42
+  quartermaster user attach jane --provider corp --subject 248289761001
+  quartermaster user password jane
+  quartermaster user unlock jane
+  quartermaster user edit jane --disable
+  quartermaster user delete jane
+  quartermaster user rights jane
+  quartermaster user whoami";
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub(crate) enum UserCommand {
+    /// List users
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
+    /// Show a user
+    Show {
+        /// User name
+        name: String,
+    },
+    /// Create a user
+    #[command(visible_alias = "add")]
+    Create {
+        /// User name
+        name: String,
+        /// Role to assign (repeatable)
+        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
+        roles: Vec<Names>,
+        /// Only allow usage reports for this slave (GUID or label), or for a pattern such as web-*
+        #[arg(long, value_name = "GUID")]
+        slave: Option<String>,
+        /// Only allow reports about this source; the user can then report usage only if --slave is also set
+        #[arg(long, value_name = "NAME")]
+        source: Option<String>,
+        /// File with the password, or - for standard input [default: prompt]
+        #[arg(long, value_name = "FILE")]
+        new_password_file: Option<PathBuf>,
+        /// Set a random, undisclosed password; for programs that use API tokens
+        #[arg(long, conflicts_with = "new_password_file")]
+        no_password: bool,
+    },
+    /// Change a user; omitted options are left unchanged
+    Edit {
+        /// User name
+        name: String,
+        /// Role to assign, replacing the current roles (repeatable)
+        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
+        roles: Vec<Names>,
+        /// Disable the user and their tokens
+        #[arg(long, conflicts_with = "enable")]
+        disable: bool,
+        /// Re-enable the user
+        #[arg(long)]
+        enable: bool,
+        /// Only allow usage reports for this slave (GUID or label), or for a pattern such as web-*
+        #[arg(long, value_name = "GUID", conflicts_with = "any_slave")]
+        slave: Option<String>,
+        /// Allow usage reports for any slave
+        #[arg(long)]
+        any_slave: bool,
+        /// Only allow reports about this source; the user can then report usage only if --slave is also set
+        #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
+        source: Option<String>,
+        /// Remove the restriction to one source
+        #[arg(long)]
+        no_source: bool,
+    },
+    /// Change your password, or another user's if you have the `manage_users` permission
+    Password {
+        /// User name
+        name: String,
+        /// File with the new password, or - for standard input [default: prompt]
+        #[arg(long, value_name = "FILE")]
+        new_password_file: Option<PathBuf>,
+    },
+    /// Let the jobs whose OpenID Connect ID tokens have certain claims sign in as a user
+    Trust {
+        #[command(flatten)]
+        rule: oidc::Trust,
+        /// Mark the rule as intended, although none of its claims identifies a project or another holder
+        #[arg(long)]
+        broad: bool,
+    },
+    /// Let a person sign in to an existing account through a provider, instead of with its password
+    Attach(oidc::Attach),
+    /// Remove a trust rule, or all rules of a provider if no claim is given, and end the logins that no other rule admits
+    Untrust(oidc::Trust),
+    /// Unlock a user who was locked out by failed logins, and reset their daily limits
+    Unlock {
+        /// User name
+        name: String,
+    },
+    /// Delete a user and their tokens
+    #[command(visible_alias = "rm", aliases = ["remove"])]
+    Delete {
+        /// User name
+        name: String,
+        /// Skip the confirmation prompt
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Show a user's permissions, or all permissions, along with each vendor's name for them
+    Rights {
+        /// User name
+        name: Option<String>,
+    },
+    /// Show the current user and their permissions
+    Whoami,
+}
+
+const COLUMNS: [Field; 8] = [
+    ("NAME", pointer!(User.name), Kind::Plain),
+    ("ROLES", pointer!(User.roles), Kind::Plain),
+    ("GROUPS", pointer!(User.groups), Kind::Plain),
+    ("DISABLED", pointer!(User.disabled), Kind::Plain),
+    ("SLAVE", pointer!(User.slave), Kind::Plain),
+    ("CREATED", pointer!(User.created), Kind::Time),
+    ("SOURCE", pointer!(User.source), Kind::Plain),
+    ("VOUCHED", pointer!(User.vouched), Kind::Time),
+];
+
+const WHOAMI: [Field; 9] = [
+    ("Name", pointer!(Identity.username), Kind::Plain),
+    ("Signed in with", pointer!(Identity.credential), Kind::Plain),
+    ("Roles", pointer!(Identity.roles), Kind::Plain),
+    ("Groups", pointer!(Identity.groups), Kind::Plain),
+    ("Rights", pointer!(Identity.rights), Kind::Plain),
+    ("Slave", pointer!(Identity.slave), Kind::Plain),
+    ("Notices", pointer!(Identity.notices), Kind::Plain),
+    ("Source", pointer!(Identity.source), Kind::Plain),
+    ("Owned pools", pointer!(Identity.pools), Kind::Plain),
+];
+
+impl UserCommand {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        let out = context.out;
+        match self {
+            UserCommand::List { search } => out.if_empty("no users found").list(
+                &search
+                    .list(&client, Request::get(["users"]).query("all", true), |user: &User| vec![&user.name])
+                    .await?,
+                &COLUMNS,
+            ),
+            UserCommand::Show { name } => show(out, &Response::to(Request::get(["users", &name]), &client).await?),
+            UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
+                let slave = slave_id(&client, slave).await?;
+                warnings::slave_names(&client, slave.as_slice()).await;
+                warnings::literal_names("source", &source);
+                let password = first_password(new_password_file.as_deref(), no_password)?;
+                let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
+                out.one(&client.send(Request::create_user(&user)).await?.json()?, &COLUMNS)
+            }
+            UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
+                let slave = slave_id(&client, slave).await?;
+                warnings::slave_names(&client, slave.as_slice()).await;
+                warnings::literal_names("source", &source);
+                let changes = UserChanges {
+                    roles: (!roles.is_empty()).then(|| list::all(roles)),
+                    disabled: (disable || enable).then_some(disable),
+                    slave: (any_slave || slave.is_some()).then_some(slave),
+                    source: (no_source || source.is_some()).then_some(source),
+                };
+                if changes == UserChanges::default() {
+                    return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));
+                }
+                out.one(&client.send(Request::edit_user(&name, &changes)).await?.json()?, &COLUMNS)
+            }
+            UserCommand::Password { name, new_password_file } => {
+                let password =
+                    prompt::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+                client.set_password(&name, &NewPassword::new(password.expose())).await?;
+                out.say(&format!("changed the password of {name}"));
+                Ok(())
+            }
+            UserCommand::Trust { rule, broad: false } => rule.run(context, &client, TrustChange::Add).await,
+            UserCommand::Trust { rule, broad: true } => rule.run(context, &client, TrustChange::AddBroad).await,
+            UserCommand::Attach(attach) => attach.run(context, &client).await,
+            UserCommand::Untrust(rule) => rule.run(context, &client, TrustChange::Remove).await,
+            UserCommand::Unlock { name } => {
+                client.send(Request::unlock_user(&name)).await?;
+                out.say(&format!("unlocked user {name}"));
+                Ok(())
+            }
+            UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
+            UserCommand::Rights { name: None } => {
+                let reply = Response::<Page<KnownRight>>::to(Request::get(["rights"]), &client).await?;
+                out.either(&reply.json, || rights_table(&reply.items))
+            }
+            UserCommand::Rights { name: Some(name) } => {
+                let reply = Response::<Rights>::to(Request::get(["users", &name, "rights"]), &client).await?;
+                out.either(&reply.json, || rights(&reply))
+            }
+            UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
+        }
+    }
+}
+
+async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
+    // If this fails, the deletion reports the cause. A wrong password must not count twice, though.
+    match client.send(Request::get(["users", name])).await.and_then(|reply| reply.read::<User>()) {
+        Ok(user) => warn_before_deletion(&user),
+        Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
+        Err(_) => {}
+    }
+
+    context.client.confirm_if_signed_in(&format!("delete user {name} and their tokens?"), yes)?;
+    client.delete_user(name).await?;
+    context.out.say(&format!("deleted user {name}"));
+    Ok(())
+}
+
+fn warn_before_deletion(user: &User) {
+    if !user.named_in.is_empty() {
+        let rules = format_cell(&user.named_in, Kind::Plain);
+        warnings::warn(&format!("these seat rules stay, and will apply to any new user with this name: {rules}"));
+    }
+    if user.person.is_some() && !user.disabled {
+        warnings::warn("this person gets a new account at their next sign-in, unless they are disabled first");
+    }
+}
+
+fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
+    warnings::stored_literals(user.slave.iter().filter(|_| user.literal_slave));
+    if out.is_csv() {
+        return out.one(&user.json, &COLUMNS);
+    }
+    oidc::warn_if_broad(&user.trust, &user.intended_trust, "repeat `user trust` with --broad");
+    let sign_in = oidc::sign_in_lines(user);
+    let lock_outs: String = user.lock_outs.iter().map(lock_out).collect();
+    out.either(&user.json, || lines(&user.json, &COLUMNS) + &sign_in + &lock_outs)
+}
+
+fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {
+    if is_unknown {
+        return Ok(prompt::unknown_password());
+    }
+    prompt::new_secret(file, "password", "--new-password-file FILE, or --no-password")
+}
+
+async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {
+    Ok(labels::slaves(client, slave.into_iter().collect()).await?.pop())
+}
+
+fn lock_out(lock: &LockOut) -> String {
+    let address = format_cell(&lock.address, Kind::Plain);
+    let since = format_cell(lock.since, Kind::ExactTime);
+    let until = format_cell(lock.until, Kind::ExactTime);
+    format!("locked out from {address} between {since} and {until}\n")
+}
+
+/// Formats a user's permissions, one per line, followed by their names in each vendor's API.
+fn rights(all: &Rights) -> String {
+    let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
+    let products = all.dialects.iter().map(|(product, its)| {
+        [("privileges", &its.privileges), ("roles", &its.roles)]
+            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", format_cell(names, Kind::Plain)))
+            .concat()
+    });
+    format!("{ours}\n{}", products.collect::<String>())
+}
+
+/// Formats all permissions, with a column for each vendor's names.
+fn rights_table(rights: &[KnownRight]) -> String {
+    let products: BTreeSet<&String> = rights.iter().flat_map(|right| right.dialects.keys()).collect();
+    let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
+    let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
+    let row = |right: &KnownRight| -> Vec<String> {
+        let names = products.iter().map(|product| format_cell(right.dialects.get(*product), Kind::Plain));
+        std::iter::once(right.name.clone()).chain(names).collect()
+    };
+    grid(&heads, rights.iter().map(row).collect(), &[])
+}

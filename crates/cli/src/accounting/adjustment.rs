@@ -1,0 +1,72 @@
+//! `usage adjust`: corrects the usage of a day.
+
+use clap::{ArgGroup, Args};
+use quartermaster_client::types::{Date, NewAdjustment};
+use quartermaster_types::quantity::{self, human};
+
+use super::period::parse_date;
+use crate::{Context, Failure};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
+  quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
+
+--reason is required. An adjustment replaces the previous one for the same day, pool and index.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("change").required(true), group = ArgGroup::new("whose").required(true))]
+pub(crate) struct Adjust {
+    /// License day, such as 2026-11-22
+    #[arg(long, value_name = "DATE", value_parser = parse_date)]
+    day: Date,
+    /// Pool whose usage was wrong
+    #[arg(long, group = "whose")]
+    pool: Option<String>,
+    /// Correct the usage of slaves that were in no pool
+    #[arg(long, group = "whose")]
+    no_pool: bool,
+    /// Also correct this index in statements by index
+    #[arg(long)]
+    index: Option<String>,
+    /// Amount to subtract from the reported usage, such as 30GB
+    #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size)]
+    subtract: Option<i64>,
+    /// Amount to add to the reported usage
+    #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size)]
+    add: Option<i64>,
+    /// Remove the adjustment
+    #[arg(long, group = "change")]
+    undo: bool,
+}
+
+fn parse_size(text: &str) -> Result<i64, String> {
+    let bytes = quantity::bytes(text).map_err(|error| error.to_string())?;
+    if text.trim_end().ends_with(|last: char| last.is_ascii_digit()) {
+        return Err("the size needs a unit, such as GB, or B for bytes".to_owned());
+    }
+    i64::try_from(bytes).map_err(|_overflow| "the size is too large".to_owned())
+}
+
+impl Adjust {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let bytes = self.add.unwrap_or(0) - self.subtract.unwrap_or(0);
+        let mut adjustment = NewAdjustment::new(self.day, self.pool, bytes);
+        adjustment.index = self.index;
+        context.client.connect()?.adjust_usage(&adjustment).await?;
+
+        let day = self.day;
+        let done = if bytes == 0 { "removed" } else { "set" };
+        context.out.say(&format!("{done} the adjustment; see quartermaster statement --from {day} --to {day}"));
+        context.out.say("note: warnings and true-up reports still follow the reported usage");
+        Ok(())
+    }
+}
+
+/// Formats a volume, and the reported one if an adjustment has changed it.
+pub(crate) fn with_reported(bytes: u64, reported: Option<u64>) -> String {
+    match reported {
+        Some(reported) => format!("{} (reported {})", human(bytes), human(reported)),
+        None => human(bytes),
+    }
+}

@@ -1,0 +1,6 @@
+//! The commands for statements, renewals and adjustments.
+
+pub(super) mod adjustment;
+pub(super) mod period;
+pub(super) mod renewal;
+pub(super) mod statement;

@@ -1,0 +1,138 @@
+//! `statement`: who used how much in a period, and what each of them pays.
+
+use clap::Args;
+use quartermaster_client::types::{Cents, PeriodPreset, Statement, StatementHolder, hours_text, percent_text};
+use quartermaster_client::{Request, StatementScope};
+use quartermaster_types::quantity::human;
+
+use super::adjustment::with_reported;
+use super::period::{self, PeriodOptions};
+use crate::print::{Kind, format_cell, grid, plain};
+use crate::{Context, Failure};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster statement
+  quartermaster statement --period last-quarter --cost 36000
+  quartermaster statement --type review --cost 1200.50
+  quartermaster statement --type review --by workers --group aero --group hull --cost 1600
+  quartermaster statement --by index --cost 12000
+  quartermaster statement --from 2026-11-01 --to 2026-11-15 -o csv
+
+The default period is last-month.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct StatementCommand {
+    #[command(flatten)]
+    period: PeriodOptions,
+    /// Total cost to split among the pools by volume, or with --type among the users and groups by seat time
+    #[arg(long, value_name = "AMOUNT")]
+    cost: Option<Cents>,
+    /// Only show the pools of this stack
+    #[arg(long)]
+    stack: Option<String>,
+    /// Only show this seat type
+    #[arg(long = "type", value_name = "TYPE", conflicts_with = "stack")]
+    seat_type: Option<String>,
+    /// Split volume by index instead of by pool, or with --type by worker time instead of seat time
+    #[arg(long, value_parser = ["index", "workers"])]
+    by: Option<String>,
+    /// User group that pays for its members' seats; can be repeated [default: all groups]
+    #[arg(long, value_name = "GROUP")]
+    group: Vec<String>,
+}
+
+impl StatementCommand {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let scope = self.stack.map(StatementScope::Stack).or(self.seat_type.map(StatementScope::SeatType));
+        let period = self.period.or(PeriodPreset::LastMonth)?;
+        let request = Request::statement(period, &scope.unwrap_or(StatementScope::All), self.cost);
+        let request = self
+            .group
+            .iter()
+            .fold(request.maybe("by", self.by.as_ref()), |request, group| request.query("group", group));
+
+        // An older node ignores these parameters, and would return another bill.
+        let is_supported = |it: &Statement| it.by == self.by && it.paying_groups.is_empty() == self.group.is_empty();
+        period::show(context, request, is_supported, |statement: &Statement| &statement.notes, tables).await
+    }
+}
+
+fn tables(statement: &Statement) -> Vec<String> {
+    let mut all = vec![format!("Statement for {} to {}\n", statement.from, statement.to)];
+    if !statement.pools.is_empty() {
+        all.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
+    }
+    if !statement.indexes.is_empty() {
+        all.push(format!("Volume: {}\n{}", human(statement.used_bytes), indexes(statement)));
+    }
+    all.push(adjustments(statement));
+    for seats in &statement.seat_types {
+        let title = format!("Seat type {}: {} seat-hours\n", plain(&seats.product), hours_text(seats.held_ms));
+        all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
+        all.push(holders("USER", Statement::OTHER_USERS, &seats.users));
+    }
+    all
+}
+
+fn pools(statement: &Statement) -> String {
+    let rows = statement.pools.iter().map(|pool| {
+        let name = plain(pool.name.as_deref().unwrap_or(Statement::NO_POOL));
+        let cells = vec![
+            if pool.deleted { name + " (deleted)" } else { name },
+            format_cell(&pool.stack, Kind::Plain),
+            format_cell(&pool.owner, Kind::Plain),
+            with_reported(pool.used_bytes, pool.reported_bytes),
+            percent_text(pool.share_ppm),
+            human(pool.peak_bytes),
+            format_cell(pool.peak_day, Kind::Plain),
+            pool.days_over.to_string(),
+        ];
+        (cells, pool.cost_cents)
+    });
+    with_cost(
+        &["POOL", "STACK", "OWNER", "USED", "SHARE", "PEAK", "PEAK DAY", "DAYS OVER"],
+        rows.collect(),
+        &[3, 4, 5, 7],
+    )
+}
+
+fn indexes(statement: &Statement) -> String {
+    let rows = statement.indexes.iter().map(|index| {
+        let used = with_reported(index.used_bytes, index.reported_bytes);
+        (vec![plain(index.label()), used, percent_text(index.share_ppm)], index.cost_cents)
+    });
+    with_cost(&["INDEX", "USED", "SHARE"], rows.collect(), &[1, 2])
+}
+
+fn adjustments(statement: &Statement) -> String {
+    let rows = statement.adjustments.iter().map(|one| {
+        let pool = plain(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
+        vec![one.day.to_string(), pool, format_cell(&one.index, Kind::Plain), one.change(), plain(&one.reason)]
+    });
+    grid(&["DAY", "POOL", "INDEX", "ADJUSTMENT", "REASON"], rows.collect(), &[3])
+}
+
+fn holders(head: &str, unnamed: &str, holders: &[StatementHolder]) -> String {
+    let rows = holders.iter().map(|holder| {
+        let name = plain(holder.name.as_deref().unwrap_or(unnamed));
+        (
+            vec![name, hours_text(holder.worker_ms.unwrap_or(holder.held_ms)), percent_text(holder.share_ppm)],
+            holder.cost_cents,
+        )
+    });
+    let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "WORKER-HOURS" } else { "SEAT-HOURS" };
+    with_cost(&[head, hours, "SHARE"], rows.collect(), &[1, 2])
+}
+
+/// Formats a table, with a last column for the cost if it was split among these rows.
+fn with_cost(heads: &[&str], rows: Vec<(Vec<String>, Option<u64>)>, right: &[usize]) -> String {
+    let cost = rows.iter().any(|(_, cost)| cost.is_some()).then_some("COST");
+    let right = [right, cost.map(|_| heads.len()).as_slice()].concat();
+    let rows = rows.into_iter().map(|(mut cells, cost)| {
+        cells.extend(cost.map(|cost| Cents(cost).to_string()));
+        cells
+    });
+    grid(&[heads, cost.as_slice()].concat(), rows.collect(), &right)
+}

@@ -1,0 +1,4 @@
+//! The output of `--dry-run`.
+
+pub(super) mod changes;
+pub(super) mod replay;

@@ -1,0 +1,99 @@
+//! Signed checkpoints: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
+
+use std::path::Path;
+
+use quartermaster_client::types::{JournalChain, SignedPosition};
+use quartermaster_client::{Client, Request};
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_presentation::audit::{Found, Position};
+use quartermaster_presentation::fields::name;
+use serde_json::json;
+
+use crate::print::{Field, Kind};
+use crate::report::TIMEOUT;
+use crate::{Context, Failure, Response, Server, blocking, files, print};
+
+/// Maximum size of a checkpoint file, which contains a certificate and a few lines.
+const MAX_POSITION_BYTES: usize = 64 << 10;
+
+const FIELDS: [Field; 5] = [
+    ("Verdict", "/verdict", Kind::Plain),
+    ("Cluster", "/cluster_id", Kind::Plain),
+    ("Signed", "/time", Kind::ExactTime),
+    ("Digest", "/digest", Kind::Plain),
+    ("Checked", "/checked", Kind::Plain),
+];
+
+pub(crate) async fn print(context: &Context, client: &Client) -> Result<(), Failure> {
+    let signed = Response::<SignedPosition>::to(Request::get(["journal", "checkpoint"]), client).await?;
+    context.out.either(&signed.json, || signed.text.clone())
+}
+
+/// Reads a checkpoint in text or JSON form and verifies its signature.
+pub(crate) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
+    let text = files::read_text(file, MAX_POSITION_BYTES)?;
+    let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    Position::verify(json[name!(SignedPosition.text)].as_str().unwrap_or(&text), authority)
+        .map_err(|why| refused(file, why))
+}
+
+/// Returns the failure for a file that does not verify. The reason is sanitized, because it may quote the file.
+pub(crate) fn refused(file: &Path, why: impl ToString) -> Failure {
+    Failure::refused(format!("{}: {}", file.display(), print::plain(&why.to_string())))
+}
+
+/// Checks the journal of the cluster, or of a stopped node, against a checkpoint.
+pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
+    let position = read(file, &context.client.authority()?)?;
+    let seq = position.seq;
+    let found = match data_dir {
+        Some(dir) => in_files::<S>(dir, seq).await?,
+        None => in_cluster(context, &position).await?,
+    };
+    position.compare(found).map_err(|why| {
+        refused(file, why)
+            .hint("either history was rewritten, a restore lost records, or this is a different or older journal")
+    })?;
+    let checked = match (data_dir, found.and_then(|found| found.digest)) {
+        (Some(_), Some(_)) => "all retained records, recomputed from their contents",
+        (Some(_), None) => {
+            "audit records, recomputed from their contents; the checkpoint day's usage records were deleted"
+        }
+        (None, Some(_)) => "audit records and the stored digest, as reported by the responding node",
+        (None, None) => {
+            "audit records, as reported by the responding node; the checkpoint day's usage records were deleted"
+        }
+    };
+    let output = json!({
+        "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,
+        "time": position.time.to_string(), "digest": hex(&position.digest), "checked": checked,
+    });
+    context.out.one(&output, &FIELDS)
+}
+
+async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
+    let (dir, bar) = (data_dir.to_owned(), print::bar(u64::MAX, "checking records"));
+    blocking(move || {
+        let verified = S::verify_journal(&dir, Some(seq), |done, all| {
+            bar.set_length(all);
+            bar.set_position(done);
+        });
+        bar.finish_and_clear();
+        Ok(verified?.asked)
+    })
+    .await
+}
+
+async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
+    let request = Request::get(["journal", "chain"]).query("seq", position.seq).waiting(TIMEOUT);
+    let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
+    if chain.cluster_id != *position.cluster {
+        let id = print::plain(&chain.cluster_id);
+        context.out.say(&format!(
+            "note: this is cluster {id}; the checkpoint was signed before a restore, or by another cluster"
+        ));
+    }
+    let audit = from_hex(&chain.audit)
+        .ok_or_else(|| Failure::failed("invalid response: the head of the audit chain is missing"))?;
+    Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
+}

@@ -1,0 +1,45 @@
+//! `group`: lists license groups and chooses the active one.
+
+use clap::Subcommand;
+use quartermaster_client::Request;
+use quartermaster_presentation::fields::pointer;
+
+use crate::print::{Field, Kind};
+use crate::{Context, Failure};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster group list
+  quartermaster group activate Enterprise";
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub(crate) enum GroupCommand {
+    /// List license groups
+    #[command(visible_alias = "ls")]
+    List,
+    /// Activate a license group
+    Activate {
+        /// Group name, such as Enterprise, Free or Trial
+        name: String,
+    },
+}
+
+const COLUMNS: [Field; 3] = [
+    ("NAME", pointer!(Group.name), Kind::Plain),
+    ("ACTIVE", pointer!(Group.active), Kind::Plain),
+    ("STACKS", pointer!(Group.stacks), Kind::Plain),
+];
+
+impl GroupCommand {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        match self {
+            GroupCommand::List => context.out.list(&client.send(Request::get(["groups"])).await?.json()?, &COLUMNS),
+            GroupCommand::Activate { name } => {
+                let reply = client.send(Request::activate_group(&name)).await?.json()?;
+                context.out.either(&reply, || format!("group {name} is active\n"))
+            }
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Handles third-party vendors' license files in `license inspect` and `license sign`.
+
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::vendor::{VendorLicense, product};
+use quartermaster_core::signing::{LicenseError, format_name};
+use quartermaster_types::duration::{self, missing_unit_warning};
+use quartermaster_types::text::is_blank_toml;
+use serde_json::{Value, json};
+
+use crate::print::{Kind, grid, plain};
+use crate::{Context, Failure, print, times, warnings};
+
+/// Prints the license's fields, then fails, because a cluster would not accept the license.
+pub(crate) fn inspect(context: &Context, source: &str, license: &VendorLicense) -> Result<(), Failure> {
+    let verdict = format!("unverified: a vendor-issued license for {}", product(license.format));
+    let output = json!({ "source": source, "format": format_name(license.format), "verdict": verdict, "fields": license.fields });
+    context.out.either(&output, || {
+        let rows: Vec<_> =
+            license.fields.iter().map(|(name, value)| vec![plain(name), format_field(name, value)]).collect();
+        let terms = if rows.is_empty() {
+            "only the vendor's server can read this license's terms\n".to_owned()
+        } else {
+            grid(&["FIELD", "VALUE"], rows, &[])
+        };
+        format!("{verdict}\n\n{terms}")
+    })?;
+    Err(LicenseError::Vendor(license.format).into())
+}
+
+fn format_field(name: &str, value: &Value) -> String {
+    match value.as_u64() {
+        Some(seconds) if name.ends_with("_time") => times::minutes(Moment(seconds.saturating_mul(1_000)).into()),
+        Some(seconds) if name.ends_with("_interval") => duration::format(seconds.saturating_mul(1_000)),
+        Some(ms) if name.ends_with("_in_millis") => times::minutes(Moment(ms).into()),
+        _ => print::cell(Some(value), if name == "quota" { Kind::ExactBytes } else { Kind::Plain }),
+    }
+}
+
+/// Parses a claims file, or extracts the claims from a vendor's license in the given format.
+pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> {
+    let Some(license) = VendorLicense::recognize(text) else {
+        return parse_claims(text);
+    };
+    let what = format!("this is a vendor-issued license for {}", product(license.format));
+    if license.fields.is_empty() {
+        let hint = "run `quartermaster source check` to see the terms, then write them to a claims file";
+        return Err(Failure::usage(format!("{what}, and only the vendor's server can read its terms")).hint(hint));
+    }
+    if license.format != format {
+        return Err(
+            Failure::usage(what).hint(format!("to sign its terms, add --format {}", format_name(license.format)))
+        );
+    }
+    let (claims, others) = license.claims(crate::now())?;
+    if license.fields.get("relative_expiration_interval").and_then(Value::as_u64).is_some_and(|seconds| seconds > 0) {
+        let end = claims.0.get("expiration_time").map(|end| format_field("expiration_time", end)).unwrap_or_default();
+        print::say(&format!("note: this is a trial license; the signed license expires at {end}"));
+    }
+    if !others.is_empty() {
+        print::say(&plain(&format!("warning: ignoring unsupported fields: {}", others.join(", "))));
+    }
+    Ok(claims)
+}
+
+fn parse_claims(text: &str) -> Result<ClaimsFile, Failure> {
+    let claims = ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()))?;
+    if is_blank_toml(text) {
+        return Err(Failure::usage("the claims file is empty").hint("see quartermaster license sign --help"));
+    }
+    for claim in ["grace", "borrow_for"] {
+        let value = claims.0.get(claim).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        if let Some(warning) = value.as_deref().and_then(missing_unit_warning) {
+            warnings::warn(&format!("claim {claim}: {warning}"));
+        }
+    }
+    Ok(claims)
+}

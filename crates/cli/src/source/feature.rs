@@ -1,0 +1,80 @@
+//! `source features` and `source holders`: who uses the seats of FlexNet, RLM and similar servers.
+
+use clap::Args;
+use quartermaster_agent::Checked;
+use quartermaster_client::Request;
+use quartermaster_presentation::fields::pointer;
+
+use crate::print::{Field, Kind, grid, plain};
+use crate::{Context, Failure};
+
+const FEATURES: [Field; 7] = [
+    ("FEATURE", pointer!(SourceFeature.feature), Kind::Plain),
+    ("SOURCE", pointer!(SourceFeature.source), Kind::Plain),
+    ("ISSUED", pointer!(SourceFeature.issued), Kind::Plain),
+    ("IN USE", pointer!(SourceFeature.used), Kind::Plain),
+    ("RESERVED", pointer!(SourceFeature.reserved), Kind::Plain),
+    ("QUEUED", pointer!(SourceFeature.queued), Kind::Plain),
+    ("SEAT TYPE", "/type", Kind::Plain),
+];
+
+const HOLDERS: [Field; 8] = [
+    ("FEATURE", pointer!(SourceHolder.feature), Kind::Plain),
+    ("SOURCE", pointer!(SourceHolder.source), Kind::Plain),
+    ("HOLDER", pointer!(FeatureHolder.name), Kind::Plain),
+    ("USER", pointer!(FeatureHolder.user), Kind::Plain),
+    ("SEATS", pointer!(FeatureHolder.seats), Kind::Plain),
+    ("STATE", pointer!(FeatureHolder.state), Kind::Plain),
+    ("SINCE", pointer!(FeatureHolder.since), Kind::Plain),
+    ("READ", pointer!(SourceHolder.read_at), Kind::Time),
+];
+
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Feature, or the seat type that is bound to it [default: all]
+    feature: Option<String>,
+    /// Only show this source
+    #[arg(long, value_name = "NAME")]
+    source: Option<String>,
+    /// Only show rows with a name that contains this text
+    #[arg(long, value_name = "TEXT")]
+    search: Option<String>,
+}
+
+impl Selection {
+    pub(crate) async fn features(self, context: &Context) -> Result<(), Failure> {
+        self.list(context, "source-features", "no features found", &FEATURES).await
+    }
+
+    pub(crate) async fn holders(self, context: &Context) -> Result<(), Failure> {
+        self.list(context, "source-holders", "the last reading lists no holders", &HOLDERS).await
+    }
+
+    async fn list(self, context: &Context, path: &str, empty: &'static str, columns: &[Field]) -> Result<(), Failure> {
+        let request =
+            Request::get([path]).query("all", true).maybe("feature", self.feature).maybe("source", self.source);
+        let reply = context.client.connect()?.send(request.maybe("search", self.search)).await?;
+        context.out.if_empty(empty).list(&reply.json()?, columns)
+    }
+}
+
+/// Formats the holders that `source check` has found, and the lines that it did not understand.
+pub(crate) fn checked_holders(checked: &Checked) -> String {
+    let mut rows = Vec::new();
+    for (feature, holders) in checked.report.survey.iter().flat_map(|survey| &survey.holders) {
+        for one in holders {
+            rows.push(
+                [feature, &one.name, &one.user, &one.seats.to_string(), one.state.as_str(), &one.since]
+                    .map(plain)
+                    .into(),
+            );
+        }
+    }
+
+    let mut text = String::new();
+    if !rows.is_empty() {
+        text = format!("\n{}", grid(&["FEATURE", "HOLDER", "USER", "SEATS", "STATE", "SINCE"], rows, &[3]));
+    }
+    text.extend(checked.unclear.iter().map(|line| format!("unclear: {}\n", plain(line))));
+    text
+}

@@ -1,0 +1,271 @@
+//! `source`: shows the other license servers that agents monitor.
+
+pub(super) mod feature;
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use feature::{Selection, checked_holders};
+use quartermaster_agent::{self, AgentSettings};
+use quartermaster_client::Request;
+use quartermaster_client::types::{
+    Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text, limit_text,
+};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::fields::pointer;
+use serde_json::json;
+
+use super::print::{self, Field, Kind, format_cell, grid, plain};
+use super::search::Search;
+use super::{Context, Exit, Failure, Response, times};
+use crate::accounting::period::PeriodOptions;
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster source list
+  quartermaster source licenses
+  quartermaster source features --search sim
+  quartermaster source holders simulator
+  quartermaster source show splunk-eu
+  quartermaster source history splunk-eu --from 2026-11-01
+  quartermaster source check --config agent.toml
+  quartermaster source forget splunk-eu";
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub(super) enum SourceCommand {
+    /// List sources
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
+    /// List the licenses of all sources, with their usage and expiry
+    Licenses,
+    /// List the features of FlexNet, RLM and similar servers, the fullest first
+    Features(Selection),
+    /// List who holds, has reserved or is waiting for the seats of a feature
+    Holders(Selection),
+    /// Show a source's licenses, meters, warnings and messages
+    Show {
+        /// Source name
+        name: String,
+    },
+    /// Show the daily values of a source's meters: the highest value that was read on each day
+    #[command(mut_arg("from", |arg| arg.help("First day, such as 2026-11-01 [default: 29 days ago]")))]
+    History {
+        /// Source name
+        name: String,
+        /// Only show this meter
+        #[arg(long)]
+        meter: Option<String>,
+        #[command(flatten)]
+        period: PeriodOptions,
+    },
+    /// Read sources as the agent would and print the result, without contacting a cluster
+    Check {
+        /// Only check the source with this name
+        name: Option<String>,
+        /// The agent's configuration file
+        #[arg(
+            long,
+            env = "QUARTERMASTER_AGENT_CONFIG",
+            value_name = "FILE",
+            default_value = "/etc/quartermaster/agent.toml"
+        )]
+        config: PathBuf,
+    },
+    /// Remove a source and its history; remove the source from the agent's configuration first
+    #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
+    Forget {
+        /// Source name
+        name: String,
+        /// Skip the confirmation prompt
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+const COLUMNS: [Field; 6] = [
+    ("NAME", pointer!(Source.name), Kind::Plain),
+    ("KIND", pointer!(Source.kind), Kind::Plain),
+    ("STATE", pointer!(Source.state), Kind::Plain),
+    ("PROBLEM", pointer!(Source.problem), Kind::Plain),
+    ("NEXT EXPIRY", pointer!(Source.next_expiry), Kind::Time),
+    ("LAST READ", pointer!(Source.read_at), Kind::Time),
+];
+
+const FIELDS: [Field; 5] = [
+    ("Source", pointer!(Source.name), Kind::Plain),
+    ("Kind", pointer!(Source.kind), Kind::Plain),
+    ("State", pointer!(Source.state), Kind::Plain),
+    ("Problem", pointer!(Source.problem), Kind::Plain),
+    ("Last read", pointer!(Source.read_at), Kind::Time),
+];
+
+const LICENSES: [Field; 10] = [
+    ("ID", pointer!(SourceLicense.id), Kind::Plain),
+    ("LABEL", pointer!(SourceLicense.label), Kind::Plain),
+    ("KIND", pointer!(SourceLicense.kind), Kind::Plain),
+    ("SOURCES", pointer!(WatchedLicense.sources), Kind::Plain),
+    ("AMOUNT", pointer!(SourceLicense.amount), Kind::Plain),
+    ("UNIT", pointer!(SourceLicense.unit), Kind::Plain),
+    ("USED", pointer!(WatchedLicense.used), Kind::Plain),
+    ("LIMIT", pointer!(WatchedLicense.limit), Kind::Plain),
+    ("EXPIRES", pointer!(SourceLicense.expires), Kind::Plain),
+    ("ESTIMATED", pointer!(WatchedLicense.estimated), Kind::Plain),
+];
+
+const DAYS: [Field; 7] = [
+    ("DAY", pointer!(SourceDay.day), Kind::Plain),
+    ("METER", pointer!(SourceDay.meter), Kind::Plain),
+    ("UNIT", pointer!(SourceDay.unit), Kind::Plain),
+    ("USED", pointer!(SourceDay.used), Kind::Plain),
+    ("LIMIT", pointer!(SourceDay.limit), Kind::Plain),
+    ("ESTIMATED", pointer!(SourceDay.estimated), Kind::Plain),
+    ("STATE", pointer!(SourceDay.state), Kind::Plain),
+];
+
+impl SourceCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = || context.client.connect();
+        match self {
+            SourceCommand::List { search } => {
+                let request = Request::get(["sources"]).query("all", true);
+                context
+                    .out
+                    .if_empty("no sources found")
+                    .list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
+            }
+            SourceCommand::Licenses => {
+                let request = Request::get(["source-licenses"]).query("all", true);
+                let all = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
+                if context.out.is_table() {
+                    context.out.if_empty("no source licenses found").either(&all.json, || watched(&all.items))
+                } else {
+                    context.out.list(&all.json, &LICENSES)
+                }
+            }
+            SourceCommand::Features(selection) => selection.features(context).await,
+            SourceCommand::Holders(selection) => selection.holders(context).await,
+            SourceCommand::Show { name } => {
+                let one = Response::<Source>::to(Request::get(["sources", &name]), &client()?).await?;
+                context.out.either(&one.json, || {
+                    print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters, one.verdict.as_ref())
+                })
+            }
+            SourceCommand::History { name, meter, period } => {
+                let request = Request::get(["sources", &name, "days"]).maybe("meter", meter);
+                let client = client()?;
+                let days = Response::<Page<SourceDay>>::to(period.add_to(request, &client).await?, &client).await?;
+                if !context.out.is_table() {
+                    return context.out.list(&days.json, &DAYS);
+                }
+                let row = |one: &SourceDay| {
+                    vec![
+                        one.day.to_string(),
+                        plain(&one.meter),
+                        usage(Some(one.used), one.limit, &one.unit, one.estimated),
+                    ]
+                };
+                let table = || grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]);
+                context.out.if_empty("no usage found").either(&days.json, table)
+            }
+            SourceCommand::Check { name, config } => check(context, AgentSettings::read(&config)?, name).await,
+            SourceCommand::Forget { name, yes } => {
+                context.client.confirm(&format!("remove source {name} and its history?"), yes)?;
+                client()?.forget_source(&name).await?;
+                context.out.say(&format!("forgot source {name}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn check(context: &Context, mut settings: AgentSettings, name: Option<String>) -> Result<(), Failure> {
+    settings.source.retain(|source| name.as_ref().is_none_or(|name| source.name == *name));
+    if settings.source.is_empty() {
+        let named = name.map(|name| format!(" named {name}")).unwrap_or_default();
+        return Err(Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/sources.md"));
+    }
+    let checked = quartermaster_agent::check_sources(settings.source).await?;
+    let items: Vec<_> = checked
+        .iter()
+        .map(|one| json!({ "name": one.name, "state": one.state(), "report": one.report, "why": one.why, "unclear": one.unclear }))
+        .collect();
+    let text = |one: &quartermaster_agent::Checked| {
+        let outcome = one.report.problem.map_or(one.state().to_string(), |problem| format!("{problem}: {}", one.why));
+        let (licenses, meters) = (one.report.licenses.as_deref(), one.report.meters.as_deref());
+        plain(&format!("{} ({}): {outcome}", one.name, one.report.kind))
+            + "\n"
+            + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]), one.report.verdict.as_ref())
+            + &checked_holders(one)
+    };
+    context.out.either(&json!({ "items": items }), || checked.iter().map(text).collect::<Vec<_>>().join("\n"))?;
+    match checked.iter().filter(|one| one.report.problem.is_some()).count() {
+        0 => Ok(()),
+        failed => {
+            Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully read", checked.len())))
+        }
+    }
+}
+
+fn tables(licenses: &[SourceLicense], meters: &[SourceMeter], verdict: Option<&SourceVerdict>) -> String {
+    let verdict = verdict.cloned().unwrap_or_default();
+    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one)];
+    let meter = |one: &SourceMeter| {
+        vec![plain(&one.name), usage(one.used, one.limit, &one.unit, verdict.estimated.contains(&one.name))]
+    };
+    let warnings = verdict.warnings.iter().map(|one| vec![plain(&one.meter), one.to_string()]);
+    let messages = verdict.messages.iter().map(|one| vec![one.severity.to_string(), plain(&one.text)]);
+    let table = |heads: &[&str], rows: Vec<_>| {
+        if rows.is_empty() { String::new() } else { format!("\n{}", grid(heads, rows, &[])) }
+    };
+    table(&["LICENSE", "KIND", "GRANTS", "EXPIRES"], licenses.iter().map(license).collect())
+        + &table(&["METER", "IN USE"], meters.iter().map(meter).collect())
+        + &table(&["METER", "WARNINGS"], warnings.collect())
+        + &table(&["SEVERITY", "MESSAGE"], messages.collect())
+}
+
+/// Formats the licenses of all sources, ordered by expiry.
+fn watched(all: &[WatchedLicense]) -> String {
+    let mut all: Vec<_> = all.iter().collect();
+    all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
+    let row = |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
+        let used = usage(*used, *limit, &license.unit, *estimated);
+        vec![plain(&license.label), format_cell(sources, Kind::InlineVec), grants(license), used, expiry(license)]
+    };
+    grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
+}
+
+fn grants(license: &SourceLicense) -> String {
+    license.amount.map_or("-".to_owned(), |amount| plain(&limit_text(amount, &license.unit)))
+}
+
+fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -> String {
+    let note = if is_estimate && used.is_some() { " (estimate)" } else { "" };
+    let used = used.map_or("unknown".to_owned(), |used| amount_text(used, unit));
+    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", limit_text(limit, unit)))) + note
+}
+
+fn expiry(license: &SourceLicense) -> String {
+    let without_date = if license.kind == SourceLicense::UNKNOWN_EXPIRY { "unknown" } else { "never" };
+    license.expires.map_or(without_date.to_owned(), |time| {
+        let (day, now, then) = (times::minutes(time), super::now(), Moment(time.millis()));
+        if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_expiry_is_not_shown_as_never() {
+        let license = |kind| {
+            let fields = serde_json::json!({"id": "", "label": "", "kind": kind, "meter": "", "unit": ""});
+            serde_json::from_value(fields).unwrap()
+        };
+        assert_eq!(["expiry unknown", "permanent"].map(|kind| expiry(&license(kind))), ["unknown", "never"]);
+    }
+}

@@ -1,0 +1,235 @@
+//! `usage history` and `usage changes`: daily usage, top consumers and week-over-week changes.
+
+use clap::builder::ArgPredicate;
+use clap::{Args, ValueEnum};
+use quartermaster_client::types::{Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow};
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_presentation::fields::{name, pointer};
+use serde_json::{Value, json};
+
+use crate::accounting::adjustment::with_reported;
+use crate::accounting::period::PeriodOptions;
+use crate::print::{Field, Kind, format_cell};
+use crate::{Context, Failure, Response, csv, print};
+
+#[derive(Debug, Args)]
+#[command(mut_arg("to", |arg| {
+    arg.visible_alias("day").help("Last day, or the day to show when used with --top [default: today]")
+}))]
+pub(crate) struct History {
+    #[command(flatten)]
+    period: PeriodOptions,
+    #[command(flatten)]
+    grouping: Grouping,
+    /// Show the N largest consumers of one day, with their share, average and peak [default: 10]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "10", conflicts_with_all = ["from", "period"])]
+    top: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Changes {
+    /// Day to compare, such as 2026-11-22 [default: yesterday]
+    #[arg(long)]
+    day: Option<String>,
+    #[command(flatten)]
+    grouping: Grouping,
+    /// Maximum number of changes to show
+    #[arg(long, default_value_t = 10)]
+    limit: u64,
+}
+
+#[derive(Debug, Args)]
+struct Grouping {
+    /// Dimension to group the usage by
+    #[arg(long, default_value = "pool", default_value_if("pool", ArgPredicate::IsPresent, "slave"))]
+    by: Dimension,
+    /// Only show this pool's usage, grouped by slave (default) or by sourcetype
+    #[arg(long)]
+    pool: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Dimension {
+    Pool,
+    Stack,
+    Slave,
+    Sourcetype,
+    Host,
+    Source,
+    Index,
+}
+
+const CHANGE: [Field; 4] = [
+    ("NAME", pointer!(UsageChange.name), Kind::Plain),
+    ("A WEEK BEFORE", pointer!(UsageChange.before_bytes), Kind::Bytes),
+    ("USED", pointer!(UsageChange.used_bytes), Kind::Bytes),
+    ("LABEL", pointer!(UsageChange.label), Kind::Plain),
+];
+
+const TOP: [Field; 8] = [
+    ("NAME", pointer!(UsageTopRow.name), Kind::Plain),
+    ("LABEL", pointer!(UsageTopRow.label), Kind::Plain),
+    ("USED", pointer!(UsageTopRow.used_bytes), Kind::Bytes),
+    ("SHARE", pointer!(UsageTopRow.share_permille), Kind::Plain),
+    ("AVERAGE", pointer!(UsageTopRow.average_bytes), Kind::Bytes),
+    ("PEAK", pointer!(UsageTopRow.peak_bytes), Kind::Bytes),
+    ("PEAK DAY", pointer!(UsageTopRow.peak_day), Kind::Plain),
+    ("A WEEK BEFORE", pointer!(UsageTopRow.before_bytes), Kind::Bytes),
+];
+
+impl Grouping {
+    async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
+        // An older node would ignore the pool and return the usage of all pools.
+        if self.pool.is_some() && !counts_usage_by_pool(client).await? {
+            return Err(Failure::refused("--pool requires a cluster upgraded to rules version 7")
+                .hint("see quartermaster cluster upgrade"));
+        }
+        let by = self.by.to_possible_value();
+        Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
+    }
+}
+
+/// A caller who may not view the cluster can read usage only as the owner of a pool, which needs newer rules anyway.
+async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
+    match client.cluster().await {
+        Err(ClientError::Refused { status: 403, .. }) => Ok(true),
+        cluster => Ok(cluster?.rules.counts_usage_by_pool()),
+    }
+}
+
+impl History {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
+        if let Some(limit) = self.top {
+            let request =
+                self.grouping.request(&client, "top").await?.maybe("day", self.period.to).query("limit", limit);
+            let top = Response::<UsageTop>::to(request, &client).await?;
+            let over = top.quota_bytes.filter(|_| top.over == Some(true));
+            let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes)));
+            out.say(&format!("{}: {} total{}", top.day, format_cell(top.bytes, Kind::Bytes), over.unwrap_or_default()));
+            say_if_not_kept(top.day, Some(top.kept_from));
+            let rows = top.rows(pointer!(UsageTop.rows));
+            return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
+        }
+
+        let request = self.period.add_to(self.grouping.request(&client, "days").await?, &client).await?;
+        let history = Response::<UsageHistory>::to(request, &client).await?;
+        if self.period.has_start() {
+            say_if_not_kept(history.from, history.kept_from);
+        }
+        if history.states.iter().any(|days| days.state == DayState::Unknown && Some(days.to) >= history.kept_from) {
+            print::say(&format!(
+                "note: usage is incomplete or missing for {}",
+                DayState::Unknown.days_in(&history.states)
+            ));
+        }
+        out.either(&history.json, || {
+            if out.is_csv() { csv::csv(&day_rows(&history), &DAY) } else { history_table(&history) }
+        })
+    }
+}
+
+impl Changes {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
+        let request = self.grouping.request(&client, "changes").await?.maybe("day", self.day);
+        let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
+        out.say(&format!("{} compared with {}", changes.day, changes.against));
+        say_if_not_kept(changes.against, Some(changes.kept_from));
+        let row = |row: &UsageChange| {
+            let name = format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
+            vec![name, format_cell(row.before_bytes, Kind::Bytes), format_cell(row.used_bytes, Kind::Bytes)]
+        };
+        out.either(&changes.json, || {
+            if out.is_csv() {
+                return csv::csv(changes.rows(pointer!(UsageChanges.rows)), &CHANGE);
+            }
+            print::grid(&["NAME", "A WEEK BEFORE", "USED"], changes.rows.iter().map(row).collect(), &[1, 2])
+        })
+    }
+}
+
+/// Prints a note if `day` is before the first day that the cluster has data for.
+fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
+    if let Some(first) = kept_from.filter(|first| day < *first) {
+        print::say(&format!("note: no usage data is available before {first}"));
+    }
+}
+
+fn top_table(top: &UsageTop) -> String {
+    let row = |row: &UsageTopRow| {
+        let change = row.before_bytes.map_or("-".to_owned(), |before| {
+            let sign = if row.used_bytes < before { '-' } else { '+' };
+            format!("{sign}{}", format_cell(row.used_bytes.abs_diff(before), Kind::Bytes))
+        });
+        vec![
+            format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+            format_cell(row.used_bytes, Kind::Bytes),
+            format!("{}.{} %", row.share_permille / 10, row.share_permille % 10),
+            change,
+            format_cell(row.average_bytes, Kind::Bytes),
+            format_cell(row.peak_bytes, Kind::Bytes),
+            format_cell(row.peak_day, Kind::Plain),
+        ]
+    };
+    let heads = [&top.by.to_uppercase(), "USED", "SHARE", "VS. A WEEK AGO", "AVERAGE", "PEAK", "PEAK DAY"];
+    print::grid(&heads, top.rows.iter().map(row).collect(), &[1, 2, 3, 4, 5])
+}
+
+const DAY: [Field; 10] = [
+    ("DAY", pointer!(UsageDay.day), Kind::Plain),
+    ("NAME", pointer!(UsageRow.name), Kind::Plain),
+    ("USED", pointer!(UsageRow.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(UsageRow.quota_bytes), Kind::Bytes),
+    ("OVER", pointer!(UsageRow.over), Kind::Plain),
+    ("CLOSED", pointer!(UsageDay.closed), Kind::Plain),
+    ("LABEL", pointer!(UsageRow.label), Kind::Plain),
+    ("STATE", pointer!(UsageDay.state), Kind::Plain),
+    ("REPORTED", pointer!(UsageRow.reported_bytes), Kind::Bytes),
+    ("UNKNOWN DAYS", "/unknown_days", Kind::Plain),
+];
+
+/// Flattens the rows of all days. Totals are omitted, so that a spreadsheet does not count bytes twice.
+fn day_rows(history: &UsageHistory) -> Vec<Value> {
+    // Neither an idle day nor an unknown one has a row, so every row says which are unknown.
+    let unknown = DayState::Unknown.days_in(&history.states);
+    let rows = history.days.iter().flat_map(|day| {
+        day.rows.iter().map(|row| {
+            let mut row = json!(row);
+            row[name!(UsageDay.day)] = json!(day.day);
+            row[name!(UsageDay.closed)] = json!(day.closed);
+            row[name!(UsageDay.state)] = json!(day.state);
+            row["unknown_days"] = json!(unknown);
+            // Within a pool, only the day has a quota.
+            if day.quota_bytes.is_some() {
+                row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
+                row[name!(UsageRow.over)] = json!(day.over);
+            }
+            row
+        })
+    });
+    rows.collect()
+}
+
+/// Formats a table with one row per day and name.
+fn history_table(history: &UsageHistory) -> String {
+    let mut rows = Vec::new();
+    for day in &history.days {
+        let (total, closed) = (with_reported(day.bytes, day.reported_bytes), format_cell(day.closed, Kind::Plain));
+        let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::ExactBytes)).unwrap_or_default();
+        let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
+        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);
+        rows.extend(day.rows.iter().map(|row| {
+            vec![
+                day.day.to_string(),
+                format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+                with_reported(row.used_bytes, row.reported_bytes),
+                format_cell(row.quota_bytes, Kind::ExactBytes),
+                format_cell(row.over, Kind::Plain),
+                String::new(),
+            ]
+        }));
+    }
+    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "OVER", "DAY CLOSED"], rows, &[2, 3])
+}

@@ -1,0 +1,197 @@
+//! `usage`: reports usage and shows its history.
+
+pub(super) mod headroom;
+pub(super) mod history;
+pub(super) mod report_file;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use headroom::HeadroomArgs;
+use history::{Changes, History};
+use quartermaster_client::types::UsageHours;
+use quartermaster_client::{Report, ReportResult, Request, Row};
+use quartermaster_presentation::fields::pointer;
+use quartermaster_types::quantity;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::accounting::adjustment::Adjust;
+use super::print::{self, Field, Kind, Output};
+use super::{Context, Failure, Response, files};
+use crate::warnings::{self, Object};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster usage report --slave web-1 --sequence 17 --bytes 120MB --sourcetype syslog
+  quartermaster usage report --file reports.ndjson
+  quartermaster usage headroom
+  quartermaster usage headroom web@host1 shop@host1
+  quartermaster usage history --from 2026-11-01 --to 2026-11-22 --by sourcetype
+  quartermaster usage history --top --pool web
+  quartermaster usage history --top --pool web --by sourcetype
+  quartermaster usage hours
+  quartermaster usage changes --by sourcetype";
+
+/// Maximum number of reports per request.
+const MAX_REPORTS_PER_REQUEST: usize = 1_000;
+/// Maximum number of results that are formatted at once. Each table row takes two kilobytes until it is printed.
+const MAX_ROWS_AT_ONCE: usize = 20_000;
+
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub(super) enum UsageCommand {
+    /// Report usage; a report that is sent again with the same sequence number or ID counts only once
+    Report(Box<ReportArgs>),
+    /// Show how much quota is left in the pools that you report to; needs only the `report_usage` permission
+    Headroom(HeadroomArgs),
+    /// Show usage by license day, or the largest consumers with --top
+    History(History),
+    /// Show hourly usage for the last 48 hours
+    Hours,
+    /// Show the largest changes compared with the same day a week earlier
+    Changes(Changes),
+    /// Correct wrongly reported usage in statements, the renewal view and gates
+    Adjust(Adjust),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReportArgs {
+    /// JSON file with a report, a list of reports or one report per line; - for standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes"], required_unless_present = "slave")]
+    file: Option<PathBuf>,
+    /// GUID of the reporting slave
+    #[arg(long, value_name = "GUID", requires = "bytes")]
+    slave: Option<String>,
+    /// Sequence number of the report; must increase within an epoch
+    #[arg(long, required_unless_present_any = ["report_id", "file"])]
+    sequence: Option<u64>,
+    /// Epoch of the sequence numbers; use a new epoch whenever the numbering restarts
+    #[arg(long)]
+    epoch: Option<String>,
+    /// Unique ID of the report, as an alternative to --sequence
+    #[arg(long)]
+    report_id: Option<String>,
+    /// Pool to charge the usage to
+    #[arg(long)]
+    pool: Option<String>,
+    /// Time of the usage, in RFC 3339 format; required with --report-id [default: now]
+    #[arg(long)]
+    time: Option<String>,
+    /// Amount of data, such as 120MB
+    #[arg(long, value_parser = quantity::bytes)]
+    bytes: Option<u64>,
+    /// Sourcetype of the data
+    #[arg(long)]
+    sourcetype: Option<String>,
+    /// Host that the data came from
+    #[arg(long)]
+    host: Option<String>,
+    /// Source of the data, such as a file name
+    #[arg(long)]
+    source: Option<String>,
+    /// Index that the data was written to
+    #[arg(long)]
+    index: Option<String>,
+}
+
+const RESULT: [Field; 5] = [
+    ("SEQUENCE", "/sequence", Kind::Plain),
+    ("REPORT ID", "/report_id", Kind::Plain),
+    ("STATUS", "/status", Kind::Plain),
+    ("POOL", "/pool", Kind::Plain),
+    ("REASON", "/reason", Kind::Plain),
+];
+
+const HOUR: [Field; 2] =
+    [("START", pointer!(UsageHour.start), Kind::Time), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
+
+impl UsageCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            UsageCommand::Report(report) => report.send(context).await,
+            UsageCommand::Headroom(headroom) => headroom.run(context).await,
+            UsageCommand::History(history) => history.run(context).await,
+            UsageCommand::Hours => {
+                let hours =
+                    Response::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
+                context
+                    .out
+                    .if_empty("no usage found")
+                    .either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
+            }
+            UsageCommand::Adjust(adjust) => adjust.run(context).await,
+            UsageCommand::Changes(changes) => changes.run(context).await,
+        }
+    }
+}
+
+impl ReportArgs {
+    async fn send(self, context: &Context) -> Result<(), Failure> {
+        let pool = self.pool.clone();
+        let reports = match &self.file {
+            Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
+                .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
+            None => vec![self.report()],
+        };
+        let client = context.client.connect()?;
+        warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
+        let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
+        let (mut results, mut next) = (Vec::with_capacity(reports.len()), 0);
+        for reports in reports.chunks(MAX_REPORTS_PER_REQUEST) {
+            let response = client.report(reports).await?;
+            results.extend(response.results);
+            next = response.next_report_in_ms;
+            bar.inc(1);
+        }
+        bar.finish_and_clear();
+        let refused = results.iter().filter(|result| !result.is_counted()).count();
+        let count = results.len();
+        drop(reports);
+        show(context.out, &Results { next_report_in_ms: next, results })?;
+        if refused > 0 {
+            return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
+        }
+        Ok(())
+    }
+
+    fn report(self) -> Report {
+        let row = Row {
+            bytes: self.bytes.unwrap_or_default(),
+            sourcetype: self.sourcetype,
+            host: self.host,
+            source: self.source,
+            index: self.index,
+        };
+        Report {
+            slave: self.slave.unwrap_or_default(),
+            sequence: self.sequence,
+            epoch: self.epoch,
+            report_id: self.report_id,
+            pool: self.pool,
+            time: self.time,
+            rows: vec![row],
+            ..Report::default()
+        }
+    }
+}
+
+/// The results of all requests.
+#[derive(Serialize)]
+struct Results {
+    next_report_in_ms: u64,
+    results: Vec<ReportResult>,
+}
+
+fn show(out: Output, all: &Results) -> Result<(), Failure> {
+    if out.is_json() {
+        let text = serde_json::to_string_pretty(all).map_err(|error| Failure::failed(error.to_string()))?;
+        return out.text(&(text + "\n"));
+    }
+    for (index, results) in all.results.chunks(MAX_ROWS_AT_ONCE).enumerate() {
+        let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
+        let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
+        out.text(if index == 0 { &table } else { rows })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Parses a file of usage reports: a single report, a list, `{"reports":[…]}`, or a sequence of these.
+
+use std::fmt;
+
+use quartermaster_client::Report;
+use quartermaster_types::text::without_values;
+use serde::de::{Error as _, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer as _};
+use serde_json::Deserializer;
+use serde_json::value::RawValue;
+
+/// The maximum number of reports in a file. The command holds them and their results in memory.
+const MAX_REPORTS: usize = 500_000;
+/// The maximum number of rows and levels in all reports together.
+const MAX_ROWS: usize = 2_000_000;
+/// The maximum size of one report. It is several times a node's limit, to leave room for indentation.
+const MAX_REPORT_BYTES: usize = 8 << 20;
+
+/// Distinguishes an object that wraps a list of reports from a single report.
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    #[serde(borrow)]
+    reports: Option<&'a RawValue>,
+}
+
+/// Splits a list into raw items. Parsing it into JSON values could take a hundred times the size of the file.
+struct Items;
+
+impl<'a> Visitor<'a> for Items {
+    type Value = Vec<&'a RawValue>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of reports")
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element()? {
+            if items.len() == MAX_REPORTS {
+                return Err(A::Error::custom(too_many()));
+            }
+            items.push(item);
+        }
+        Ok(items)
+    }
+}
+
+fn too_many() -> String {
+    format!("more than {MAX_REPORTS} reports")
+}
+
+/// Formats an error without its position, which would be relative to an item rather than to the file.
+fn message(error: &serde_json::Error) -> String {
+    let text = without_values(&error.to_string()).replace("expected u64", "expected a non-negative integer");
+    text.rsplit_once(" at line ").map_or(&*text, |(what, _)| what).to_owned()
+}
+
+pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
+    let (mut reports, mut rows) = (Vec::new(), 0);
+    for value in Deserializer::from_str(text).into_iter::<&RawValue>() {
+        let mut value = value.map_err(|error| error.to_string())?;
+        if value.get().starts_with('{') {
+            value = serde_json::from_str::<Envelope<'_>>(value.get()).ok().and_then(|all| all.reports).unwrap_or(value);
+        }
+        let items = if value.get().starts_with('[') {
+            Deserializer::from_str(value.get()).deserialize_seq(Items).map_err(|error| message(&error))?
+        } else {
+            vec![value]
+        };
+        for item in items {
+            if reports.len() == MAX_REPORTS {
+                return Err(too_many());
+            }
+            if item.get().len() > MAX_REPORT_BYTES {
+                return Err(format!("report {}: larger than {MAX_REPORT_BYTES} bytes", reports.len() + 1));
+            }
+            let wrong = |error| format!("report {}: {}", reports.len() + 1, message(&error));
+            let mut report: Report = serde_json::from_str(item.get()).map_err(wrong)?;
+            rows += report.rows.len() + report.levels.len();
+            if rows > MAX_ROWS {
+                return Err(format!("more than {MAX_ROWS} rows"));
+            }
+            report.rows.shrink_to_fit();
+            reports.push(report);
+        }
+    }
+    if reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(reports) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_are_read_alone_in_lists_and_one_a_line() {
+        let one = r#"{"slave":"a","sequence":1,"rows":[{"bytes":5}]}"#;
+        for (text, count) in [
+            (one.to_owned(), 1),
+            (format!("[{one},{one}]"), 2),
+            (format!("{{\"reports\": [{one}]}}"), 1),
+            (format!("{one}\n{one}\n\n {one}\n"), 3),
+        ] {
+            assert_eq!(parse(&text).map(|reports| reports.len()), Ok(count), "{text}");
+        }
+        assert!(parse("").is_err() && parse("{").is_err() && parse(r#"{"rows":[]}"#).is_err());
+    }
+
+    #[test]
+    fn a_list_is_refused_beyond_the_limit_before_its_items_are_read() {
+        let list = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
+        assert!(parse(&list(MAX_REPORTS)).unwrap_err().starts_with("report 1:"));
+        assert_eq!(parse(&list(MAX_REPORTS + 1)), Err(too_many()));
+    }
+}

@@ -1,0 +1,247 @@
+//! Intents and commands, which request changes to the cluster. The log contains only intents, and each node decides
+//! their outcome when it applies them.
+
+pub(super) mod kind;
+
+pub use kind::{Class, CommandKind};
+use serde::{Deserialize, Serialize};
+
+use super::account::user::{Actor, UserCommand};
+use super::accounting::adjustment::AdjustUsage;
+use super::cluster::backup::{BackupCommand, ChangeSchedule};
+use super::cluster::node::{NodeCommand, TicketCommand};
+use super::cluster::policy::{Choice, Policy};
+use super::cluster::restore::RestoreCluster;
+use super::cluster::settings::ChangeSettings;
+use super::cluster::time::SetTime;
+use super::engine::origin::Origin;
+use super::gate::GateCommand;
+use super::job::JobCommand;
+use super::license::in_force::{ReplaceLicense, StartGrant};
+use super::license::issuer_key::TrustedKey;
+use super::license::{License, LicenseId};
+use super::name::Name;
+use super::pool::{CreatePool, EditPool, MoveSlaves};
+use super::seat::SeatCommand;
+use super::slave::EditSlave;
+use super::source::SourceCommand;
+use super::usage::batch::ReportBatch;
+use super::version::Conditional;
+use crate::codec::sha256::Hash;
+
+/// The unique id of an intent. It consists of the id of the node that accepted the intent, a number that identifies
+/// the node's process, and a counter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct IntentId {
+    /// The id of the node that accepted the intent.
+    pub node: u64,
+    /// A random number chosen when the node started, so that ids are not reused after a restart.
+    pub run: u64,
+    /// A counter that starts at 0 each time the node starts.
+    pub number: u64,
+}
+
+impl IntentId {
+    /// The id used in records that were not caused by an intent, such as expiries.
+    pub const NONE: IntentId = IntentId { node: 0, run: 0, number: 0 };
+}
+
+/// A client's `Idempotency-Key`. Requests with the same key are executed only once.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotencyKey {
+    /// The key as the client sent it. Keys are scoped to the actor's user.
+    pub key: Name,
+    /// SHA-256 of the method, path and body. Reusing a key with a different hash is refused.
+    pub body: Hash,
+}
+
+/// A command and the actor that requested it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Intent {
+    /// The unique id, which lets the accepting node retry the proposal without the intent being executed twice.
+    pub id: IntentId,
+    pub actor: Actor,
+    /// The client's idempotency key, if it sent one.
+    pub key: Option<IdempotencyKey>,
+    pub command: Command,
+    /// The request's origin and stated reason. Encoded after the other fields, and only since rules version 6.
+    #[serde(skip)]
+    pub origin: Option<Box<Origin>>,
+}
+
+/// A change to the cluster. New variants go at the end, because the encoding stores the variant's index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Initializes a cluster with its identity, first node and first administrator. This is the first log entry.
+    InitCluster(super::cluster::InitCluster),
+    /// Changes cluster settings. Absent fields are left unchanged.
+    ChangeSettings(ChangeSettings),
+    /// Adopts a rules version, as release 0.1 did. Later rules versions are adopted with [`Command::UpgradeRules`].
+    AdoptRules {
+        /// The rules version.
+        rules: u32,
+    },
+    /// Trusts an issuer's public key.
+    TrustKey(TrustedKey),
+    /// Stops trusting a key, which invalidates the licenses that it signed.
+    DistrustKey {
+        /// The key's id.
+        key: Name,
+    },
+    /// Installs a license whose signature the accepting node has verified with `license.key`.
+    InstallLicense(Box<License>),
+    /// Removes an installed license.
+    RemoveLicense {
+        /// The license's content hash.
+        license: LicenseId,
+    },
+    /// Installs a built-in license, which needs no issuer. These are Splunk's free, forwarder and trial licenses.
+    GrantBuiltin {
+        grant: super::license::BuiltinGrant,
+    },
+    /// Activates a group.
+    ActivateGroup {
+        /// The group's name, compared case-insensitively.
+        group: Name,
+    },
+    /// Creates a pool.
+    CreatePool(CreatePool),
+    /// Changes a pool. Absent fields are left unchanged.
+    EditPool(EditPool),
+    /// Deletes a pool.
+    DeletePool {
+        pool: Name,
+    },
+    /// Submits usage reports from one or more slaves. The reports are counted in order.
+    ReportUsage {
+        /// The reports, of which there are at most [`super::slave::MAX_REPORTS_PER_INTENT`].
+        reports: ReportBatch,
+    },
+    EditSlave(EditSlave),
+    /// Removes a retired slave. Its usage stays in the daily totals.
+    ForgetSlave {
+        slave: Name,
+    },
+    /// Manages users, roles and tokens.
+    User(UserCommand),
+    /// Manages the one-time tickets that nodes use to join the cluster.
+    Ticket(TicketCommand),
+    /// Adds, updates or removes a node.
+    Node(NodeCommand),
+    /// Makes every node compute the digest of its state at this position, so that the digests can be compared.
+    Mark,
+    /// Checks out, renews, returns or reserves seats.
+    Seat(SeatCommand),
+    /// Submits or cancels a job in a session, or closes the session.
+    Job(JobCommand),
+    /// Sets a policy for the whole cluster.
+    SetPolicy {
+        policy: Policy,
+        choice: Choice,
+    },
+    /// Replaces the active license of a product that allows only one license at a time.
+    ReplaceLicense(ReplaceLicense),
+    /// Installs a built-in license in place of the active license.
+    StartGrant(StartGrant),
+    /// Revokes a license permanently, and removes it if it is installed.
+    RevokeLicense {
+        /// The license's content hash.
+        license: LicenseId,
+        /// If true, all other licenses with the same issuer-assigned id are revoked too.
+        series: bool,
+    },
+    /// Adopts newer rules (`cluster upgrade --finalize`).
+    ///
+    /// This is a separate command so that a node running version 0.1 fails to decode it and stops. Such a node would
+    /// merely refuse [`Command::AdoptRules`] and keep running, and its journal would diverge from the others.
+    UpgradeRules {
+        /// The rules version.
+        rules: u32,
+    },
+    /// Sets cluster time. Requires rules version 6 or later.
+    SetTime(SetTime),
+    /// Changes settings together with the backup schedule. This and all later variants require at least rules version
+    /// 6.
+    ChangeSchedule {
+        /// The settings that [`Command::ChangeSettings`] can change.
+        settings: ChangeSettings,
+        schedule: ChangeSchedule,
+    },
+    /// Records the start or end of a backup.
+    Backup(BackupCommand),
+    /// Restores the cluster from a backup or a surviving disk, under a new cluster id.
+    RestoreCluster(Box<RestoreCluster>),
+    /// Executes a command only if the object that it modifies meets a precondition. This and all later variants require
+    /// at least rules version 7.
+    Conditional(Box<Conditional>),
+    /// Moves slaves into a pool, and removes them from any other pools that list them.
+    MoveSlaves(MoveSlaves),
+    /// Records data from an external license server, or removes such a server.
+    Source(SourceCommand),
+    /// Creates a pool that a user group owns. Requires rules version 8 or later.
+    CreateOwnedPool {
+        create: CreatePool,
+        owner: Name,
+    },
+    /// Changes a pool, and sets or removes its owner. Requires rules version 8 or later.
+    EditOwnedPool {
+        edit: EditPool,
+        owner: Option<Name>,
+    },
+    /// A command about gates or their agents. Requires rules version 9 or later.
+    Gate(Box<GateCommand>),
+    /// Corrects the usage of a day. Requires rules version 9 or later.
+    AdjustUsage(Box<AdjustUsage>),
+    /// Installs a verified license and removes others in the same record. Requires rules version 9 or later.
+    InstallInstead {
+        license: Box<License>,
+        replaced: Vec<LicenseId>,
+    },
+}
+
+impl Command {
+    /// Returns the kind of the record that this command produces.
+    #[must_use]
+    pub fn kind(&self) -> CommandKind {
+        match self {
+            Command::InitCluster(_) => CommandKind::InitCluster,
+            Command::ChangeSettings(_) => CommandKind::ChangeSettings,
+            Command::AdoptRules { .. } => CommandKind::AdoptRules,
+            Command::TrustKey(_) => CommandKind::TrustKey,
+            Command::DistrustKey { .. } => CommandKind::DistrustKey,
+            Command::InstallLicense(_) => CommandKind::InstallLicense,
+            Command::RemoveLicense { .. } => CommandKind::RemoveLicense,
+            Command::GrantBuiltin { .. } => CommandKind::GrantBuiltin,
+            Command::ActivateGroup { .. } => CommandKind::ActivateGroup,
+            Command::CreatePool(_) | Command::CreateOwnedPool { .. } => CommandKind::CreatePool,
+            Command::EditPool(_) | Command::EditOwnedPool { .. } => CommandKind::EditPool,
+            Command::DeletePool { .. } => CommandKind::DeletePool,
+            Command::ReportUsage { .. } => CommandKind::ReportUsage,
+            Command::EditSlave(_) => CommandKind::EditSlave,
+            Command::ForgetSlave { .. } => CommandKind::ForgetSlave,
+            Command::User(command) => command.kind(),
+            Command::Ticket(TicketCommand::Create(_)) => CommandKind::CreateTicket,
+            Command::Ticket(TicketCommand::Revoke { .. }) => CommandKind::RevokeTicket,
+            Command::Node(NodeCommand::Join(_)) => CommandKind::JoinNode,
+            Command::Node(NodeCommand::Remove { .. }) => CommandKind::RemoveNode,
+            Command::Node(NodeCommand::Update { .. }) => CommandKind::UpdateNode,
+            Command::Mark => CommandKind::Mark,
+            Command::Seat(command) => command.kind(),
+            Command::Job(command) => command.kind(),
+            Command::SetPolicy { .. } => CommandKind::SetPolicy,
+            Command::ReplaceLicense(_) | Command::InstallInstead { .. } => CommandKind::ReplaceLicense,
+            Command::StartGrant(_) => CommandKind::StartGrant,
+            Command::RevokeLicense { .. } => CommandKind::RevokeLicense,
+            Command::UpgradeRules { .. } => CommandKind::AdoptRules,
+            Command::SetTime(_) => CommandKind::SetTime,
+            Command::ChangeSchedule { .. } => CommandKind::ChangeSettings,
+            Command::Backup(_) => CommandKind::Backup,
+            Command::RestoreCluster(_) => CommandKind::RestoreCluster,
+            Command::Conditional(conditional) => conditional.command.kind(),
+            Command::AdjustUsage(_) => CommandKind::AdjustUsage,
+            Command::MoveSlaves(_) => CommandKind::MoveSlaves,
+            Command::Source(command) => command.kind(),
+            Command::Gate(command) => command.kind(),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Tables that map intents and idempotency keys to the records that hold their replies. The `deduplication` module
+//! decides what is stored and for how long.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec::sha256::Hash;
+use crate::domain::command::IntentId;
+use crate::domain::name::{Map, Name, Set};
+use crate::domain::time::Moment;
+
+/// Recent replies, remembered so that no request is executed twice.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replies {
+    /// Replies to audit intents, so that a node can safely propose an intent again.
+    pub intents: IntentReplies,
+    /// Replies by idempotency key, so that a client can safely retry a request.
+    pub keys: IdempotencyKeys,
+}
+
+/// Journal positions of the replies to intents. A checkpoint stores the fields in this order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IntentReplies {
+    by_id: Map<IntentId, u64>,
+    by_seq: Map<u64, (Moment, IntentId)>,
+}
+
+impl Replies {
+    /// Adjusts the times of replies later than `after`, when cluster time is set back.
+    pub(in crate::domain) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
+        let intents = self.intents.by_seq.iter().rev().map(|(seq, (at, id))| (*seq, *at, *id));
+        for (seq, at, id) in intents.take_while(|(_, at, _)| *at > after).collect::<Vec<_>>() {
+            self.intents.by_seq.insert(seq, (date(at), id));
+        }
+        let keys = self.keys.by_seq.iter().rev().map(|(seq, reply)| (*seq, reply.clone()));
+        for (seq, (at, user, key)) in keys.take_while(|(_, (at, ..))| *at > after).collect::<Vec<_>>() {
+            self.keys.by_seq.insert(seq, (date(at), user, key));
+        }
+    }
+}
+
+impl IntentReplies {
+    pub(in crate::domain) fn len(&self) -> usize {
+        self.by_seq.len()
+    }
+
+    /// Returns the journal position and time of the reply to an intent.
+    #[must_use]
+    pub fn get(&self, id: IntentId) -> Option<(u64, Moment)> {
+        let seq = *self.by_id.get(&id)?;
+        self.by_seq.get(&seq).map(|(at, _)| (seq, *at))
+    }
+
+    /// Returns all intents by journal position, oldest first.
+    #[must_use]
+    pub fn by_seq(&self) -> &Map<u64, (Moment, IntentId)> {
+        &self.by_seq
+    }
+
+    /// Returns the time of the oldest reply.
+    pub(in crate::domain) fn oldest(&self) -> Option<Moment> {
+        self.by_seq.get_min().map(|(_, (at, _))| *at)
+    }
+
+    /// Remembers that the record at `seq` is the reply to an intent.
+    pub fn insert(&mut self, seq: u64, at: Moment, id: IntentId) {
+        self.by_id.insert(id, seq);
+        self.by_seq.insert(seq, (at, id));
+    }
+
+    pub(in crate::domain) fn remove_oldest(&mut self) {
+        let Some(&(seq, (_, id))) = self.by_seq.get_min() else { return };
+        self.by_seq.remove(&seq);
+        self.by_id.remove(&id);
+    }
+
+    /// Returns true if both indexes have the same number of entries.
+    #[must_use]
+    pub fn is_consistent(&self) -> bool {
+        self.by_id.len() == self.by_seq.len()
+    }
+}
+
+/// The reply to a request with an idempotency key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyReply {
+    /// Journal position of the reply.
+    pub seq: u64,
+    /// SHA-256 of the original request.
+    pub body: Hash,
+    /// The id of the token, session or queue entry that the request created, if any. A retry gives that token a new
+    /// hash.
+    pub token: Option<u64>,
+}
+
+/// Replies by user and idempotency key, indexed by journal position. A checkpoint stores the fields in this order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotencyKeys {
+    by_name: Map<(Name, Name), KeyReply>,
+    by_seq: Map<u64, (Moment, Name, Name)>,
+    /// The positions of each user's keys.
+    #[serde(skip)]
+    by_user: Map<Name, Set<u64>>,
+}
+
+impl IdempotencyKeys {
+    pub(in crate::domain) fn len(&self) -> usize {
+        self.by_seq.len()
+    }
+
+    /// Returns the reply to a user's key, and its time.
+    #[must_use]
+    pub fn get(&self, user: &Name, key: &Name) -> Option<(KeyReply, Moment)> {
+        let reply = *self.by_name.get(&(user.clone(), key.clone()))?;
+        self.by_seq.get(&reply.seq).map(|(at, ..)| (reply, *at))
+    }
+
+    /// Returns all replies and their times, ordered by user and key.
+    pub fn iter(&self) -> impl Iterator<Item = (&(Name, Name), KeyReply, Moment)> {
+        let at = |reply: &KeyReply| self.by_seq.get(&reply.seq).map_or(Moment(0), |(at, ..)| *at);
+        self.by_name.iter().map(move |(name, reply)| (name, *reply, at(reply)))
+    }
+
+    /// Returns the time of the oldest reply.
+    pub(in crate::domain) fn oldest(&self) -> Option<Moment> {
+        self.by_seq.get_min().map(|(_, (at, ..))| *at)
+    }
+
+    /// Stores the reply to a user's key, replacing any earlier one.
+    pub fn insert(&mut self, (user, key): (Name, Name), reply: KeyReply, at: Moment) {
+        let own = self.by_user.entry(user.clone()).or_default();
+        if let Some(before) = self.by_name.insert((user.clone(), key.clone()), reply) {
+            self.by_seq.remove(&before.seq);
+            own.remove(&before.seq);
+        }
+        own.insert(reply.seq);
+        self.by_seq.insert(reply.seq, (at, user, key));
+    }
+
+    pub(in crate::domain) fn remove_oldest(&mut self) {
+        if let Some((seq, _)) = self.by_seq.get_min() {
+            self.remove(*seq);
+        }
+    }
+
+    /// Removes a user's oldest key if they have more than `max`.
+    pub(in crate::domain) fn trim_user(&mut self, user: &Name, max: usize) {
+        if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > max).and_then(|own| own.get_min()) {
+            self.remove(*seq);
+        }
+    }
+
+    fn remove(&mut self, seq: u64) {
+        let Some((_, user, key)) = self.by_seq.remove(&seq) else { return };
+        if let Some(own) = self.by_user.get_mut(&user) {
+            own.remove(&seq);
+            if own.is_empty() {
+                self.by_user.remove(&user);
+            }
+        }
+        self.by_name.remove(&(user, key));
+    }
+
+    /// Returns true if both indexes have the same number of entries.
+    #[must_use]
+    pub fn is_consistent(&self) -> bool {
+        self.by_name.len() == self.by_seq.len()
+    }
+}

@@ -1,0 +1,129 @@
+//! Changes to the description of a source that is read by a status program (since rules version 9).
+//!
+//! Such a source may have thousands of features, and one reading may show only some of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Description, MAX_LICENSES_PER_SOURCE, MAX_METERS_PER_SOURCE, Meter, Source, SourceLicense};
+use crate::domain::name::Name;
+use crate::domain::time::{Moment, NEVER};
+
+/// How long a feature stays listed after it was last read. Its history stays for longer.
+const MISSING_FEATURE_MS: u64 = 30 * 24 * 3_600_000;
+
+/// The difference between two descriptions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Amendment {
+    /// The new and changed items.
+    pub put: Description,
+    pub removed_licenses: Vec<Name>,
+    pub removed_meters: Vec<Name>,
+}
+
+fn difference<T: Clone + PartialEq>(old: &[T], new: &[T], key: fn(&T) -> &Name) -> (Vec<T>, Vec<Name>) {
+    let mut old: BTreeMap<&Name, &T> = old.iter().map(|item| (key(item), item)).collect();
+    let put = new.iter().filter(|item| old.remove(key(item)) != Some(item)).cloned().collect();
+    (put, old.into_keys().cloned().collect())
+}
+
+fn patched<T: Clone>(old: &[T], put: &[T], removed: &[Name], key: fn(&T) -> &Name) -> Vec<T> {
+    let mut all: BTreeMap<&Name, &T> = old.iter().chain(put).map(|item| (key(item), item)).collect();
+    for name in removed {
+        all.remove(name);
+    }
+    all.into_values().cloned().collect()
+}
+
+impl Amendment {
+    pub(in crate::domain) fn between(old: &Description, new: &Description) -> Amendment {
+        let (licenses, removed_licenses) = difference(&old.licenses, &new.licenses, |license| &license.id);
+        let (meters, removed_meters) = difference(&old.meters, &new.meters, |meter| &meter.name);
+        Amendment { put: Description { licenses, meters }, removed_licenses, removed_meters }
+    }
+
+    pub(in crate::domain) fn applied_to(&self, old: &Description) -> Description {
+        Description {
+            licenses: patched(&old.licenses, &self.put.licenses, &self.removed_licenses, |license| &license.id),
+            meters: patched(&old.meters, &self.put.meters, &self.removed_meters, |meter| &meter.name),
+        }
+    }
+}
+
+impl Description {
+    /// Returns the licenses by the name of their meter.
+    #[must_use]
+    pub fn licenses_by_meter(&self) -> BTreeMap<&Name, Vec<&SourceLicense>> {
+        let mut all: BTreeMap<&Name, Vec<&SourceLicense>> = BTreeMap::new();
+        for license in &self.licenses {
+            all.entry(&license.meter).or_default().push(license);
+        }
+        all
+    }
+}
+
+/// What one reading says about the features of a source.
+pub struct Observed<'a> {
+    pub description: &'a Description,
+    /// The features that have a value.
+    pub counted: BTreeSet<&'a Name>,
+    /// The features that seat types are bound to.
+    pub bound: BTreeSet<&'a Name>,
+    /// False if the agent knows that expiry dates may be missing.
+    pub has_all_dates: bool,
+}
+
+impl Observed<'_> {
+    /// Adds what the source already knows and this reading does not contradict. Also returns the number of this reading's
+    /// features that exceed the limits. Bound features are never among them.
+    #[must_use]
+    pub fn merged_with(&self, known: &Source, now: Moment) -> (Description, usize) {
+        let mut old_licenses = known.description.licenses_by_meter();
+        let mut new_licenses = self.description.licenses_by_meter();
+        let is_recent =
+            |name: &Name| known.series.get(name).is_some_and(|series| series.at.plus_ms(MISSING_FEATURE_MS) > now);
+        let missing = known
+            .description
+            .meters
+            .iter()
+            .filter(|meter| !self.counted.contains(&meter.name) && is_recent(&meter.name));
+        let meters: BTreeMap<&Name, &Meter> =
+            self.description.meters.iter().chain(missing).map(|meter| (&meter.name, meter)).collect();
+        let mut meters = Vec::from_iter(meters.into_values());
+        meters.sort_by_key(|meter| (!self.bound.contains(&meter.name), !self.counted.contains(&meter.name)));
+
+        let mut merged = Description::default();
+        let mut omitted = 0;
+        for meter in meters {
+            let is_counted = self.counted.contains(&meter.name);
+            let old = old_licenses.remove(&meter.name).unwrap_or_default();
+            let new = new_licenses.remove(&meter.name).unwrap_or_default();
+            // A feature that is still served after its last known date must have been renewed.
+            let is_plausible = !is_counted || old.iter().any(|license| !is_undated(license) && license.expires > now);
+            let licenses = if is_plausible && self.says_less(&new, &old) { old } else { new };
+
+            if merged.meters.len() >= MAX_METERS_PER_SOURCE
+                || merged.licenses.len() + licenses.len() > MAX_LICENSES_PER_SOURCE
+            {
+                omitted += usize::from(is_counted);
+                continue;
+            }
+            merged.meters.push(meter.clone());
+            merged.licenses.extend(licenses.into_iter().cloned());
+        }
+
+        merged.licenses.sort_by(|one, other| one.id.cmp(&other.id));
+        merged.meters.sort_by(|one, other| one.name.cmp(&other.name));
+        (merged, omitted)
+    }
+
+    fn says_less(&self, new: &[&SourceLicense], old: &[&SourceLicense]) -> bool {
+        let known: BTreeSet<&Name> = old.iter().map(|license| &license.id).collect();
+        new.iter().all(|license| is_undated(license) || (!self.has_all_dates && known.contains(&license.id)))
+    }
+}
+
+fn is_undated(license: &SourceLicense) -> bool {
+    license.expires == NEVER && license.kind == quartermaster_types::api::SourceLicense::UNKNOWN_EXPIRY
+}

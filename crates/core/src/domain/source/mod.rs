@@ -1,0 +1,445 @@
+//! Sources, which are third-party license servers that an agent monitors. A source records what the server reported and
+//! when. It grants nothing, unless a seat type is [bound](super::seat::binding) to one of its meters.
+
+pub mod amendment;
+pub mod survey;
+pub mod verdict;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use amendment::Amendment;
+use serde::{Deserialize, Serialize};
+use survey::{LastSurvey, Survey, SurveyChanges};
+use verdict::Verdict;
+
+use super::account::scope::{is_scoped, own_source};
+use super::account::user::{Actor, Right};
+use super::command::CommandKind;
+use super::event::Event;
+use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
+use super::refusal::Refusal;
+use super::rules::Rules;
+use super::seat::binding::{self, Holders};
+use super::state::State;
+use super::time::{Day, Moment};
+
+/// Maximum number of sources.
+pub const MAX_SOURCES: usize = 2_000;
+/// Maximum number of meters of one source.
+pub const MAX_METERS_PER_SOURCE: usize = 5_000;
+/// Maximum number of licenses of one source. A feature has one for each of its expiry dates.
+pub const MAX_LICENSES_PER_SOURCE: usize = 20_000;
+const MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9: usize = 1_000;
+/// Maximum number of meters, former meters and licenses of all sources together.
+pub const MAX_SOURCE_ITEMS: usize = 100_000;
+/// Like [`MAX_SOURCE_ITEMS`], without former meters.
+pub const MAX_SOURCE_ITEMS_BEFORE_RULES_9: usize = 20_000;
+/// Since rules version 8, scoped accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
+/// that an unscoped account cannot take all of the capacity.
+const SCOPED_FACTOR: usize = 2;
+/// Number of days for which a meter's values are kept.
+pub const MAX_METER_DAYS: u32 = 400;
+/// Maximum length of a meter's name or a license's text, in characters.
+pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
+/// Maximum difference between a source's date and the cluster's. Time zones span 26 hours.
+const MAX_ZONE_DAYS: u32 = 2;
+/// Maximum number of removed meters whose history is kept, before rules version 9.
+const MAX_FORMER_METERS: usize = 20;
+
+/// A command about a source. Only since rules version 7.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceCommand {
+    /// Reports an agent's attempt to read the source.
+    Report {
+        source: Name,
+        /// The source's licenses and limits, if they have changed.
+        description: Option<Arc<Description>>,
+        reading: Reading,
+    },
+    /// Removes the source and its history.
+    Forget { source: Name },
+    /// Like `Report`, for a source whose verdict has changed. Only since rules version 8.
+    Assess { source: Name, description: Option<Arc<Description>>, reading: Reading, verdict: Arc<Verdict> },
+    /// Like `Report`, for a source that seat types are bound to. Only since rules version 8.
+    Count {
+        source: Name,
+        description: Option<Arc<Description>>,
+        reading: Reading,
+        /// The source's verdict, if it has changed.
+        verdict: Option<Arc<Verdict>>,
+        holders: Box<Holders>,
+    },
+    /// Replaces the description, and records only the difference. Only since rules version 9.
+    Amend { source: Name, description: Arc<Description> },
+    /// Reports a successful run of a status program. Only since rules version 9.
+    Survey { source: Name, reading: Reading, verdict: Option<Arc<Verdict>>, survey: Box<Survey> },
+}
+
+/// An event about a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceEvent {
+    /// The source's licenses or limits changed.
+    Described { source: Name, description: Arc<Description> },
+    /// An agent read the source, or failed to.
+    Read { source: Name, reading: Reading },
+    /// The source was removed.
+    Forgotten { source: Name },
+    /// The source's verdict changed.
+    Assessed { source: Name, verdict: Arc<Verdict> },
+    /// Like `Described`, with only the changes.
+    Amended { source: Name, amendment: Box<Amendment> },
+    /// Like `Read`, with only the changes.
+    Surveyed { source: Name, changes: Box<SurveyChanges> },
+}
+
+/// The licenses and limits of a source, which rarely change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    pub licenses: Vec<SourceLicense>,
+    pub meters: Vec<Meter>,
+}
+
+/// A license that a source has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceLicense {
+    /// The license's id, which is the same on every source that has the license.
+    pub id: Name,
+    pub label: Name,
+    /// The license type, as the vendor names it.
+    pub kind: Name,
+    pub starts: Moment,
+    pub expires: Moment,
+    /// The meter whose limit it gives. If the source has no such meter, the license is not in use there.
+    pub meter: Name,
+    /// The licensed amount in `unit`, or `None` if it is unlimited or unknown.
+    pub amount: Option<u64>,
+    pub unit: Name,
+}
+
+/// Something that a source counts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Meter {
+    pub name: Name,
+    pub unit: Name,
+    /// True if the meter resets to 0 each day. Otherwise it is a gauge.
+    pub daily: bool,
+    pub limit: Option<u64>,
+}
+
+/// The result of one attempt to read a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reading {
+    /// The product.
+    pub kind: Name,
+    /// The source's license day; `None` for the cluster's.
+    pub day: Option<Day>,
+    /// The meters that were read, and their values.
+    pub values: Vec<(Name, u64)>,
+    /// An error code, or empty on success.
+    pub problem: Name,
+}
+
+/// A source.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// The product.
+    pub kind: Name,
+    pub description: Arc<Description>,
+    /// Time of an agent's last report.
+    pub tried: Moment,
+    /// The error code of that report, or empty on success.
+    pub problem: Name,
+    /// Time of the last successful reading.
+    pub read: Option<Moment>,
+    /// The values of its meters.
+    pub series: BTreeMap<Name, Series>,
+    /// The server's own assessment. Checkpoints store it in a separate chunk.
+    #[serde(skip)]
+    pub verdict: Arc<Verdict>,
+    /// The last run of a status program. Checkpoints store it in a separate chunk.
+    #[serde(skip)]
+    pub survey: Arc<LastSurvey>,
+}
+
+/// The values of a meter.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Series {
+    /// The last value, and when it came.
+    pub latest: u64,
+    pub at: Moment,
+    /// The days with a value, in order.
+    pub days: Arc<Vec<MeterDay>>,
+}
+
+/// A meter's highest value of a day. Before rules version 8, it is the last value for a daily meter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeterDay {
+    pub day: Day,
+    pub used: u64,
+    pub limit: Option<u64>,
+}
+
+impl SourceCommand {
+    /// Readings are bulk records; what changes a source's licenses or limits is kept forever.
+    #[must_use]
+    pub const fn kind(&self) -> CommandKind {
+        match self {
+            SourceCommand::Report { description: Some(_), .. }
+            | SourceCommand::Assess { description: Some(_), .. }
+            | SourceCommand::Count { description: Some(_), .. }
+            | SourceCommand::Amend { .. } => CommandKind::DescribeSource,
+            SourceCommand::Report { .. }
+            | SourceCommand::Assess { .. }
+            | SourceCommand::Count { .. }
+            | SourceCommand::Survey { .. } => CommandKind::ReadSource,
+            SourceCommand::Forget { .. } => CommandKind::ForgetSource,
+        }
+    }
+
+    /// Returns the source's name.
+    #[must_use]
+    pub const fn source(&self) -> &Name {
+        let (SourceCommand::Report { source, .. }
+        | SourceCommand::Assess { source, .. }
+        | SourceCommand::Count { source, .. }
+        | SourceCommand::Amend { source, .. }
+        | SourceCommand::Survey { source, .. }
+        | SourceCommand::Forget { source }) = self;
+        source
+    }
+}
+
+impl SourceEvent {
+    /// Returns the source's name.
+    #[must_use]
+    pub const fn source(&self) -> &Name {
+        let (SourceEvent::Described { source, .. }
+        | SourceEvent::Read { source, .. }
+        | SourceEvent::Assessed { source, .. }
+        | SourceEvent::Amended { source, .. }
+        | SourceEvent::Surveyed { source, .. }
+        | SourceEvent::Forgotten { source }) = self;
+        source
+    }
+}
+
+pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
+    let source = command.source().clone();
+    let exists = state.sources.contains_key(command.source());
+    if let SourceCommand::Forget { .. } = command {
+        if !exists {
+            return Err(Refusal::NoSuchSource { source: shortened(&source) });
+        }
+        return Ok(vec![Event::Source(SourceEvent::Forgotten { source })]);
+    }
+    if own_source(state, &actor.user).is_some_and(|own| *own != source) {
+        return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
+    }
+    check_new_name(state.rules, "source", &source)?;
+    let factor = if state.rules.has_account_limits() && is_scoped(state, &actor.user) { SCOPED_FACTOR } else { 1 };
+    if !exists {
+        check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
+    }
+    let max_items = factor * if state.rules.has_surveys() { MAX_SOURCE_ITEMS } else { MAX_SOURCE_ITEMS_BEFORE_RULES_9 };
+
+    let (description, reading) = match command {
+        SourceCommand::Report { description, reading, .. }
+        | SourceCommand::Assess { description, reading, .. }
+        | SourceCommand::Count { description, reading, .. } => (description, reading),
+        SourceCommand::Survey { reading, .. } if state.rules.has_surveys() => (&None, reading),
+        SourceCommand::Amend { description, .. } if state.rules.has_surveys() => {
+            return amend(state, source, description, max_items);
+        }
+        SourceCommand::Survey { .. } | SourceCommand::Amend { .. } | SourceCommand::Forget { .. } => {
+            return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        }
+    };
+    check_reading(state, reading)?;
+
+    let mut events = Vec::new();
+    if let Some(description) = description.clone() {
+        check_description(state, &source, &description, max_items)?;
+        events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
+    }
+    if let SourceCommand::Assess { verdict, .. }
+    | SourceCommand::Count { verdict: Some(verdict), .. }
+    | SourceCommand::Survey { verdict: Some(verdict), .. } = command
+        && state.rules.has_source_verdicts()
+    {
+        verdict.check()?;
+        events.push(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) }));
+    }
+    if let SourceCommand::Survey { survey, .. } = command {
+        survey.check()?;
+        if survey.is_outdated(state, &source) {
+            return Ok(Vec::new());
+        }
+        events.extend(survey::decide(state, &source, reading, survey));
+        return Ok(events);
+    }
+
+    events.push(Event::Source(SourceEvent::Read { source: source.clone(), reading: reading.clone() }));
+    if let SourceCommand::Count { holders, .. } = command
+        && state.rules.has_seat_bindings()
+        && let Some(description) = description.as_ref().or(state.sources.get(&source).map(|known| &known.description))
+    {
+        holders.check()?;
+        events.extend(binding::counts(state, &source, description, reading, holders));
+    }
+    Ok(events)
+}
+
+fn amend(state: &State, source: Name, description: &Arc<Description>, max_items: usize) -> Result<Vec<Event>, Refusal> {
+    check_description(state, &source, description, max_items)?;
+    let event = match state.sources.get(&source) {
+        None => SourceEvent::Described { source, description: Arc::clone(description) },
+        Some(known) => {
+            SourceEvent::Amended { source, amendment: Box::new(Amendment::between(&known.description, description)) }
+        }
+    };
+    Ok(vec![Event::Source(event)])
+}
+
+/// Returns a limit of one source, which was lower before rules version 9.
+fn per_source(state: &State, limit: usize) -> usize {
+    if state.rules.has_surveys() { limit } else { MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9 }
+}
+
+pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
+    if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
+}
+
+fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
+    check_name("kind", &reading.kind)?;
+    check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
+    check_count("meters", reading.values.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
+    reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
+    let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
+    check_range("days between the source's date and the cluster's", away.into(), 0, MAX_ZONE_DAYS.into())
+}
+
+fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
+    let Description { licenses, meters } = description;
+    check_count("meters", meters.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
+    check_count("licenses", licenses.len(), per_source(state, MAX_LICENSES_PER_SOURCE))?;
+
+    // Former meters count once their history is kept without a limit of its own.
+    let size = |licenses: usize, meters: usize, series: usize| {
+        licenses + if state.rules.has_surveys() { meters.max(series) } else { meters }
+    };
+    let size_of = |one: &Source| size(one.description.licenses.len(), one.description.meters.len(), one.series.len());
+    let known = state.sources.get(name);
+    let old_series = known.iter().flat_map(|known| &known.series).filter(|(_, series)| series.is_kept(state.now));
+    let series: BTreeSet<&Name> =
+        old_series.map(|(name, _)| name).chain(meters.iter().map(|meter| &meter.name)).collect();
+    let own = size(licenses.len(), meters.len(), series.len());
+    // Scoped accounts may have exceeded `most`, which must not block a renewal on another source.
+    if known.is_none_or(|known| own > size_of(known)) || !state.rules.has_account_limits() {
+        let others: usize =
+            state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();
+        check_count("meters and licenses of sources", others + own, most)?;
+    }
+
+    let mut seen = BTreeSet::new();
+    let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
+    for (what, name) in names {
+        if name.is_empty() || !seen.insert((what, name)) {
+            return Err(Refusal::BadName { what: what.into(), name: shortened(name) });
+        }
+    }
+    let texts = licenses.iter().flat_map(|one| [&one.id, &one.label, &one.kind, &one.meter, &one.unit]);
+    let mut texts = texts.chain(meters.iter().flat_map(|one| [&one.name, &one.unit]));
+    texts.try_for_each(|text| check_text("text of a source", text, MAX_TEXT_CHARS))
+}
+
+pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
+    super::accounting::demand::check_source(state, event.source());
+    let now = state.now;
+    let today = state.calendar.today;
+    let keeps_peaks = state.rules.keeps_source_counter_peaks();
+    let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
+    match event {
+        SourceEvent::Described { description, .. } => source.described(Arc::clone(description), state.rules, now),
+        SourceEvent::Amended { amendment, .. } => {
+            source.described(Arc::new(amendment.applied_to(&source.description)), state.rules, now)
+        }
+        SourceEvent::Surveyed { changes, .. } => {
+            let reading = source.survey.apply(changes);
+            source.was_read(&reading, now, today, keeps_peaks);
+        }
+        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, keeps_peaks),
+        SourceEvent::Assessed { verdict, .. } => source.verdict = Arc::clone(verdict),
+        SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
+    }
+}
+
+impl Series {
+    fn is_kept(&self, now: Moment) -> bool {
+        self.at.plus_ms(u64::from(MAX_METER_DAYS) * 24 * 3_600_000) > now
+    }
+}
+
+impl Source {
+    fn described(&mut self, description: Arc<Description>, rules: u32, now: Moment) {
+        self.description = description;
+        if rules.has_surveys() {
+            self.series.retain(|_, series| series.is_kept(now));
+            return;
+        }
+
+        let present: BTreeSet<&Name> = self.description.meters.iter().map(|meter| &meter.name).collect();
+        let former = self.series.iter().filter(|(name, _)| !present.contains(name));
+        let former: BTreeSet<(Moment, Name)> = former.map(|(name, series)| (series.at, name.clone())).collect();
+        for (_, name) in former.iter().rev().skip(MAX_FORMER_METERS) {
+            self.series.remove(name);
+        }
+    }
+
+    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
+    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, keeps_peaks: bool) {
+        (self.kind, self.problem, self.tried) = (reading.kind.clone(), reading.problem.clone(), now);
+        if reading.problem.is_empty() {
+            self.read = Some(now);
+        }
+        let day = reading.day.unwrap_or(today);
+        let values: BTreeMap<&Name, u64> = reading.values.iter().map(|(name, value)| (name, *value)).collect();
+        for meter in &self.description.meters {
+            let Some(&used) = values.get(&meter.name) else { continue };
+            let series = self.series.entry(meter.name.clone()).or_default();
+            (series.latest, series.at) = (used, now);
+            // Most readings change no peak, and copying the days of thousands of meters would take long.
+            let is_covered = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
+            if keeps_peaks
+                && series.days.last().is_some_and(is_covered)
+                && series.days[0].day > today.back(MAX_METER_DAYS)
+            {
+                continue;
+            }
+
+            let days = Arc::make_mut(&mut series.days);
+            let new = MeterDay { day, used, limit: meter.limit };
+            match days.binary_search_by_key(&day, |one| one.day) {
+                Ok(at) if meter.daily && !keeps_peaks => days[at] = new,
+                Ok(at) => days[at] = MeterDay { used: used.max(days[at].used), ..new },
+                Err(at) => days.insert(at, new),
+            }
+            days.drain(..days.partition_point(|one| one.day <= today.back(MAX_METER_DAYS)));
+        }
+    }
+}
+
+/// Corrects timestamps after cluster time was set back, and drops the values of days that are now in the future.
+pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
+    let last = Day(state.calendar.today.0 + MAX_ZONE_DAYS);
+    for (name, mut shared) in state.sources.clone() {
+        let source = Arc::make_mut(&mut shared);
+        (source.tried, source.read) = (right(source.tried), source.read.map(&right));
+        Arc::make_mut(&mut source.survey).began = right(source.survey.began);
+        for series in source.series.values_mut() {
+            series.at = right(series.at);
+            Arc::make_mut(&mut series.days).retain(|one| one.day <= last);
+        }
+        state.sources.insert(name, shared);
+    }
+}

@@ -1,0 +1,3 @@
+//! The layouts of stored data.
+
+pub mod intent;

@@ -1,0 +1,47 @@
+//! Recomputes the audit chain from the bytes of its records.
+
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::command::Class;
+use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::state::Heads;
+
+use super::{VerifyError, invalid};
+
+/// The audit chain up to a given record.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Chain {
+    /// The sequence number of that record.
+    pub seq: u64,
+    /// The chain's head after that record.
+    pub head: Hash,
+    /// The rules version after that record.
+    pub rules: u32,
+}
+
+impl Chain {
+    /// Adds the next audit record, and returns it decoded.
+    ///
+    /// # Errors
+    /// Fails if the bytes do not decode to an audit record with the expected sequence number.
+    pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
+        let record = decode(stored.seq, &stored.bytes)?;
+        for event in record.outcome.events().iter() {
+            if let Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } = event {
+                self.rules = *rules;
+            }
+        }
+        self.head = Heads { audit: self.head, ..Heads::default() }.after(self.rules, Class::Audit, &stored.bytes).audit;
+        self.seq = stored.seq;
+        Ok(record)
+    }
+}
+
+/// Decodes an audit record and checks its sequence number.
+pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
+    let record = Record::decode(bytes).map_err(|error| invalid(format!("cannot decode record {seq}: {error}")))?;
+    if record.seq != seq || record.class() != Class::Audit {
+        return Err(invalid(format!("record {seq} is out of sequence")));
+    }
+    Ok(record)
+}

@@ -1,0 +1,114 @@
+//! The excerpt of the audit chain in a report. Each line has a keyword, a sequence number and a value:
+//!
+//! - `start`: the chain's head before the first record;
+//! - `record`: a record's bytes in base64;
+//! - `hash`: the hash of a record that is omitted;
+//! - `end`: the resulting head of the chain.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::blake3::blake3;
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::rules::Rules;
+
+use super::archive::File;
+use super::lines::{Draft, Kind};
+use crate::audit::{Chain, Position, VerifyError, chain, invalid};
+
+pub(super) const FILE: &str = "journal.txt";
+
+/// Writes the excerpt.
+#[derive(Default)]
+pub(super) struct Excerpt {
+    draft: Option<Draft>,
+    /// The last record of the period that older rules chained by its bytes, so that it cannot be left out.
+    too_old: Option<u64>,
+    /// The end of the excerpt, if it is before the report's position.
+    end: Option<Chain>,
+}
+
+impl Excerpt {
+    /// Adds a record, given the chain before and after it. The excerpt starts with the report's period.
+    pub(super) fn add(&mut self, (before, after): (&Chain, &Chain), stored: &Stored, has_begun: bool, is_shown: bool) {
+        if self.end.is_some() || (self.draft.is_none() && !has_begun) {
+            return;
+        }
+        if !after.rules.chains_record_hashes() {
+            // Every cluster begins under older rules, but no row cites those first records.
+            self.too_old = is_shown.then_some(after.seq).or(self.too_old);
+            return;
+        }
+        let draft = self.draft.get_or_insert_with(|| start(before.seq, &before.head));
+        draft.add(stored.seq, is_shown, &line_of(stored, is_shown));
+    }
+
+    /// Ends the excerpt at this record, unless it has already ended.
+    pub(super) fn end_at(&mut self, chain: Chain) {
+        self.end.get_or_insert(chain);
+    }
+
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        let old = |seq| {
+            format!(
+                "Records up to {seq} predate rules version 6, so the rows based on them are protected only by the \
+                report's signature."
+            )
+        };
+        let short = |end: Chain| {
+            format!("{FILE} was shortened, so it cannot be checked against signed positions after record {}.", end.seq)
+        };
+        self.too_old.map(old).into_iter().chain(self.end.map(short))
+    }
+
+    pub(super) fn finish(self, position: &Position) -> File {
+        let (seq, head) = self.end.map_or((position.seq, position.audit), |end| (end.seq, end.head));
+        self.draft.unwrap_or_else(|| start(seq, &head)).finish(FILE, &line("end", seq, &head))
+    }
+}
+
+fn start(seq: u64, head: &Hash) -> Draft {
+    Draft::new(Kind::Excerpt, line("start", seq, head))
+}
+
+pub(super) fn line_of(stored: &Stored, is_shown: bool) -> String {
+    if is_shown {
+        format!("record {} {}\n", stored.seq, STANDARD.encode(&stored.bytes))
+    } else {
+        line("hash", stored.seq, &blake3(&[&stored.bytes]))
+    }
+}
+
+fn line(word: &str, seq: u64, hash: &Hash) -> String {
+    format!("{word} {seq} {}\n", hex(hash))
+}
+
+/// Recomputes the chain of an excerpt and returns its last sequence number and head. `each` is called for every line with
+/// its sequence number, the chain's head, and the record if it is included in full.
+pub(super) fn read(
+    lines: impl Iterator<Item = Result<String, VerifyError>>,
+    mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
+) -> Result<(u64, Hash), VerifyError> {
+    let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
+    while let Some((line, number)) = lines.next() {
+        let (line, broken) = (line?, || invalid(format!("the hash chain in {FILE} is broken at line {number}")));
+        let (word, rest) = line.split_once(' ').ok_or_else(broken)?;
+        let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
+        let seq: u64 = seq.parse().map_err(|_no_number| broken())?;
+        let hash = || from_hex::<32>(value).ok_or_else(broken);
+        let (head, record) = match (word, before, lines.peek()) {
+            ("start", None, Some(_)) => (hash()?, None),
+            ("hash", Some((last, head)), Some(_)) if seq > last => (blake3(&[&head, &hash()?]), None),
+            ("record", Some((last, head)), Some(_)) if seq > last => {
+                let bytes = STANDARD.decode(value).map_err(|_no_base64| broken())?;
+                (blake3(&[&head, &blake3(&[&bytes])]), Some(chain::decode(seq, &bytes)?))
+            }
+            ("end", Some((last, head)), None) if seq >= last && head == hash()? => (head, None),
+            _other => return Err(broken()),
+        };
+        each(seq, &head, record)?;
+        before = Some((seq, head));
+    }
+    before.ok_or_else(|| invalid(format!("{FILE} is empty")))
+}

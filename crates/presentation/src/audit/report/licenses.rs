@@ -1,0 +1,142 @@
+//! The license table of a report: the periods during which each license was valid.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::engine::record::Record;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::license::{License, LicenseId, LicenseStatus, Term};
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
+
+use super::table::Table;
+use super::{Scope, columns};
+
+/// A period during which a license was valid.
+struct Span {
+    /// The license, without its document text.
+    license: License,
+    from: (Day, Moment),
+    /// When it ended, and why.
+    until: Option<(Day, Moment, &'static str)>,
+}
+
+/// Collects the validity periods of all licenses.
+#[derive(Default)]
+pub(super) struct Licenses {
+    counting: BTreeMap<LicenseId, Span>,
+    ended: Vec<Span>,
+}
+
+impl Licenses {
+    /// Processes a record, given the state after it.
+    pub(super) fn after(&mut self, state: &State, record: &Record) {
+        for event in record.outcome.events().iter() {
+            match event {
+                Event::LicenseInstalled { license } => self.update(state, license.id, state.now),
+                // After an outage it may have expired already, which a later record says.
+                Event::LicenseStarted { license } => {
+                    let starts = state.licensing.licenses.get(license).map_or(state.now, |license| license.starts);
+                    self.update(state, *license, starts);
+                }
+                Event::LicenseRemoved { license } | Event::LicenseExpired { license } => {
+                    self.update(state, *license, state.now);
+                }
+                Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
+                    if state.now < record.at {
+                        self.time_back(state);
+                    }
+                    state.licensing.licenses.keys().for_each(|id| self.update(state, *id, state.now));
+                }
+                _other => {}
+            }
+        }
+    }
+
+    /// Discards future periods after cluster time was set back, so that no license is counted twice.
+    fn time_back(&mut self, state: &State) {
+        self.counting.retain(|_, span| span.from.1 <= state.now);
+        self.ended.retain(|span| span.from.1 <= state.now);
+        for span in self.ended.extract_if(.., |span| span.until.is_some_and(|(_, at, _)| at > state.now)) {
+            self.counting.insert(span.license.id, Span { until: None, ..span });
+        }
+        self.counting.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.update(state, id, state.now));
+    }
+
+    /// Opens or closes a license's period, according to its status at `now`.
+    fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
+        let mut day = day_of(&state.calendar, now);
+        let installed = state.licensing.licenses.get(&id);
+        let (at, why) = match installed.map(|license| (license, license.status(state, now))) {
+            Some((license, LicenseStatus::Valid)) => {
+                let license = License { text: "".into(), ..License::clone(license) };
+                self.counting.entry(id).or_insert(Span { from: (day, now), license, until: None });
+                return;
+            }
+            Some((license, LicenseStatus::Expired)) => {
+                day = day_of(&state.calendar, license.expires.minus_ms(1));
+                (license.expires, "expired")
+            }
+            Some((_, LicenseStatus::Untrusted)) => (now, "key_distrusted"),
+            Some((_, LicenseStatus::NotYetValid)) => (now, "time_set"),
+            None if state.licensing.revoked.contains(&id) => (now, "revoked"),
+            None => (now, "removed"),
+        };
+        self.ended.extend(self.counting.remove(&id).map(|span| Span { until: Some((day, at, why)), ..span }));
+    }
+
+    /// Returns one row for each entitlement that was valid during the report's period.
+    pub(super) fn table(&self, scope: &Scope) -> Table {
+        let overlaps = |span: &&Span| span.from.0 <= scope.to && span.until.is_none_or(|(day, ..)| day >= scope.from);
+        let mut spans: Vec<&Span> = self.ended.iter().chain(self.counting.values()).filter(overlaps).collect();
+        spans.sort_by_key(|span| (span.from, span.license.id));
+        let mut table = Table::new(&columns::LICENSES);
+        for Span { license, from, until } in spans {
+            let mut granted: Vec<[String; 3]> = license.terms.iter().flat_map(grants).collect();
+            if granted.is_empty() {
+                granted.push(Default::default());
+            }
+            let names = [hex(&license.id), license.label.to_string(), license.owner.to_string()];
+            let rest = [
+                from.1.to_string(),
+                until
+                    .map_or(license.expires, |(_, at, _)| at)
+                    .unless_never()
+                    .map(|end| end.to_string())
+                    .unwrap_or_default(),
+                until.map_or("", |(.., why)| why).to_owned(),
+                license.key.as_deref().unwrap_or_default().to_owned(),
+            ];
+            table.extend(granted.into_iter().map(|grant| [&names[..], &grant, &rest].concat()));
+        }
+        table
+    }
+}
+
+/// Returns the license day of a moment. During a long outage, days are assumed to have 24 hours.
+fn day_of(calendar: &Calendar, at: Moment) -> Day {
+    calendar.day_of(at).unwrap_or_else(|| {
+        let days = (calendar.starts[MAX_LATE_DAYS].0 - at.0).div_ceil(86_400_000);
+        calendar.oldest().back(u32::try_from(days).unwrap_or(u32::MAX))
+    })
+}
+
+/// Returns the subject, amount and unit of each entitlement in a term.
+fn grants(term: &Term) -> Vec<[String; 3]> {
+    let amounts: Vec<(&str, Option<u64>, &str)> = match term {
+        Term::Meter(meter) => vec![(&meter.stack, Some(meter.quota_bytes), "bytes a day")],
+        Term::Seats(grant) => vec![
+            (&grant.seat_type, Some(grant.count), "seats"),
+            (&grant.seat_type, Some(grant.workers).filter(|workers| *workers > 0), "workers"),
+        ],
+        Term::Accounts(grant) => {
+            vec![("accounts", Some(grant.seats), "seats"), ("accounts", Some(grant.soft_seats), "soft seats")]
+        }
+        Term::SeatLimits(limits) => {
+            vec![(&limits.seat_type, limits.users, "users at once"), (&limits.seat_type, limits.holds, "legal holds")]
+        }
+        Term::Level(level) => vec![(&level.level, level.limit, "at most")],
+        Term::Features(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => Vec::new(),
+    };
+    amounts.into_iter().filter_map(|(of, amount, unit)| Some([of.into(), amount?.to_string(), unit.into()])).collect()
+}

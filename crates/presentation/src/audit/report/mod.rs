@@ -1,0 +1,332 @@
+//! True-up reports, which compare entitlements with usage over a period. A report consists of CSV tables, a printable
+//! page and a journal excerpt under one signature. It is built from audit records, which are never deleted.
+
+mod archive;
+mod columns;
+mod corrections;
+mod days;
+mod excerpt;
+mod licenses;
+mod lines;
+mod page;
+mod summary;
+mod table;
+mod verify;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use archive::File;
+pub use archive::{Part, SIGNED, Signed};
+use corrections::Corrections;
+use days::Days;
+use excerpt::Excerpt;
+use licenses::Licenses;
+pub use lines::Lines;
+use lines::{Draft, Kind};
+use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::fair_use::repeats::RefusalCount;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::history;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Day, Moment};
+use quartermaster_core::projection::trail::Trail;
+use quartermaster_system::identity::Signer;
+use table::Table;
+pub use verify::{Verified, verify, verify_stream};
+
+use super::{Chain, Position, VerifyError, invalid};
+use crate::csv;
+
+/// Maximum number of days in a report: three years, a common contract term.
+pub const MAX_REPORT_DAYS: u32 = 1_100;
+/// Maximum number of adjustments that get a note of their own.
+const MAX_ADJUSTMENT_NOTES: usize = 50;
+
+/// The period and the users that a report covers.
+#[derive(Debug, Clone)]
+pub struct Scope {
+    /// The first license day.
+    pub from: Day,
+    /// The last license day.
+    pub to: Day,
+    /// The users whose refusals are listed, or `None` for all users. Other refusals are only counted.
+    pub people: Option<BTreeSet<Name>>,
+}
+
+impl Scope {
+    fn has(&self, day: Day) -> bool {
+        (self.from..=self.to).contains(&day)
+    }
+}
+
+/// Returns the error code and message of a refusal.
+pub type Describe = fn(&Refusal) -> (&'static str, String);
+
+/// A report under construction. It must be fed every audit record up to its position, in order.
+pub struct Report {
+    scope: Scope,
+    position: Position,
+    /// The number of times that cluster time had been set at the report's position.
+    times_set: u32,
+    describe: Describe,
+    chain: Chain,
+    trail: Trail,
+    days: Days,
+    licenses: Licenses,
+    corrections: Corrections,
+    excerpt: Excerpt,
+    has_short_excerpt: bool,
+    /// The listed refusals on the page, and in their file.
+    refusals: Table,
+    refusal_rows: Draft,
+    refused_by_code: BTreeMap<&'static str, u64>,
+    /// The current day's refusals that no audit record has counted yet.
+    uncounted: Vec<RefusalCount>,
+    /// The number of counted refusals that have no audit record.
+    repeated: u64,
+    notes: Vec<String>,
+    /// The time up to which the notes already mention the time zone.
+    zone_noted: Moment,
+}
+
+impl Report {
+    /// Starts a report as of `state`.
+    #[must_use]
+    pub fn new(scope: Scope, state: &State, describe: Describe) -> Report {
+        Report {
+            days: Days::new(scope.from, state),
+            notes: adjustment_notes(&scope, state),
+            scope,
+            position: Position::of(state),
+            times_set: state.times_set,
+            describe,
+            chain: Chain::default(),
+            trail: Trail::default(),
+            licenses: Licenses::default(),
+            corrections: Corrections::default(),
+            excerpt: Excerpt::default(),
+            has_short_excerpt: false,
+            refusals: Table::new(&columns::REFUSALS),
+            refusal_rows: Draft::new(Kind::Refusals(describe), columns::REFUSALS.head()),
+            refused_by_code: BTreeMap::new(),
+            uncounted: state.fair_use.unlisted().cloned().collect(),
+            repeated: 0,
+            zone_noted: Moment(0),
+        }
+    }
+
+    /// If true, the excerpt ends once the last day is final instead of at the report's position.
+    #[must_use]
+    pub fn with_short_excerpt(self, has_short_excerpt: bool) -> Report {
+        Report { has_short_excerpt, ..self }
+    }
+
+    /// Processes the next audit record.
+    ///
+    /// # Errors
+    /// Fails if the record cannot be decoded.
+    pub fn add(&mut self, stored: &Stored) -> Result<(), VerifyError> {
+        let before = self.chain;
+        if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
+            self.excerpt.end_at(before);
+        }
+        let record = self.chain.add(stored)?;
+        let mut is_shown = false;
+        self.trail.apply(&record, |state, event| {
+            self.days.before(state, record.seq, event);
+            self.corrections.before(&self.scope, state, event);
+            // Setting the time closes a day, too, but that record names a person.
+            is_shown |= record.kind == CommandKind::CloseDay
+                && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
+            self.notes.extend(remark(&self.scope, state, record.seq, event, &mut self.zone_noted));
+        });
+        // Later days matter only while a record that sets the time back may still move them into the period.
+        if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
+            self.days.forget_after(self.scope.to);
+        }
+        self.days.after(&self.trail.state);
+        self.licenses.after(&self.trail.state, &record);
+        let today = self.trail.state.calendar.today;
+        for event in record.outcome.events().iter() {
+            if let Event::RefusalsCounted(counted) = event {
+                self.count_repeated(counted);
+            }
+        }
+        let row = if self.scope.has(today) { self.list_refusal(&record) } else { None };
+        self.refusal_rows.add(record.seq, row.is_some(), row.as_deref().unwrap_or_default());
+        is_shown |= row.is_some();
+        self.excerpt.add((&before, &self.chain), stored, today >= self.scope.from, is_shown);
+        Ok(())
+    }
+
+    /// Counts the current day's license-related refusals that have no audit record.
+    fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
+        if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
+            *self.refused_by_code.entry((self.describe)(refusal).0).or_default() += count;
+            self.repeated += count;
+        }
+    }
+
+    /// Counts a license-related refusal, and returns its row if it should be listed.
+    fn list_refusal(&mut self, record: &Record) -> Option<String> {
+        let Outcome::Refused(refusal) = &record.outcome else { return None };
+        if !is_licensed(record.kind, refusal) {
+            return None;
+        }
+        let (code, _) = (self.describe)(refusal);
+        *self.refused_by_code.entry(code).or_default() += 1;
+        // The account that was refused a seat is not the user who made the request.
+        let is_listed = self
+            .scope
+            .people
+            .as_ref()
+            .is_none_or(|people| wants_seat(record.kind) && people.contains(&record.actor.user));
+        let cells = is_listed.then(|| refusal_row(record, self.describe))?;
+        let row = csv::line(&cells);
+        self.refusals.print(cells);
+        Some(row)
+    }
+
+    /// Finishes and signs the report.
+    ///
+    /// # Errors
+    /// Fails if the records do not match the report's position, or signing fails.
+    pub fn finish(mut self, signer: &Signer) -> Result<Signed, VerifyError> {
+        for counted in std::mem::take(&mut self.uncounted) {
+            history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);
+            self.count_repeated(&counted);
+        }
+        if self.repeated > 0 {
+            let note =
+                "refusals are counted but not listed, because the account had reached its daily audit record limit.";
+            self.notes.push(format!("{} {note}", self.repeated));
+        }
+        let Report {
+            scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
+        } = self;
+        if chain.head != position.audit {
+            return Err(invalid(
+                "the journal was modified: its audit records do not match the head of the audit chain",
+            ));
+        }
+        let period = days.finish(&trail.state, &scope);
+        let mut refused = Table::new(&columns::REFUSED);
+        refused.extend(refused_by_code.iter().map(|(code, count)| vec![(*code).to_owned(), count.to_string()]));
+        let (corrections, corrected) = self.corrections.table(&period);
+        notes.extend(corrected);
+        let tables = [
+            summary::stacks(&period),
+            summary::seats(&period),
+            corrections,
+            licenses.table(&scope),
+            refused,
+            refusals,
+            period.stacks(),
+            period.pools(),
+            period.seats(),
+            period.accounts(),
+            period.totals(),
+        ];
+        notes.extend(summary::notes(&period, &scope));
+        notes.extend(tables.iter().filter_map(Table::note).chain(excerpt.notes()));
+        let page = page::render(&trail.state, (&scope, &position), &period, &tables, &notes).map_err(invalid)?;
+        let mut files = vec![File::of("report.html", page), File::of("definitions.csv", table::definitions(&tables))];
+        let held = tables.into_iter().filter(|table| table.layout.file != columns::REFUSALS.file);
+        files.extend(held.map(|table| File::of(table.layout.file, table.csv)));
+        files.extend([self.refusal_rows.finish(columns::REFUSALS.file, ""), excerpt.finish(&position)]);
+        let mut fields = position.fields();
+        fields.extend([("from", scope.from.to_string()), ("to", scope.to.to_string())]);
+        fields.extend(notes.into_iter().map(|note| ("note", note)));
+        archive::write(fields, files, position.time, signer)
+    }
+}
+
+const fn wants_seat(kind: CommandKind) -> bool {
+    matches!(kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob)
+}
+
+/// Returns true if the refusal is about something that licenses grant.
+const fn is_licensed(kind: CommandKind, refusal: &Refusal) -> bool {
+    wants_seat(kind) || matches!(refusal, Refusal::NoAccountSeat { .. })
+}
+
+fn refusal_row(record: &Record, describe: Describe) -> Vec<String> {
+    let mut cells = refusal_cells(record);
+    if let Outcome::Refused(refusal) = &record.outcome {
+        let (code, message) = describe(refusal);
+        cells.extend([code.to_owned(), message]);
+    }
+    cells
+}
+
+/// Returns the leading cells of a refusal's row, which its record proves.
+fn refusal_cells(record: &Record) -> Vec<String> {
+    let details = record.details.as_deref().cloned().unwrap_or_default();
+    vec![
+        record.seq.to_string(),
+        record.at.to_string(),
+        record.actor.user.to_string(),
+        details.origin.address.to_string(),
+        record.kind.name().to_owned(),
+        details.refused_request.unwrap_or_default().object.to_string(),
+    ]
+}
+
+/// Lists the period's adjustments. They are notes, because released verifiers check every figure against the reported
+/// totals. Their reasons are left out, because they may name people.
+fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
+    let mut all = adjustment::between(state, scope.from, scope.to);
+    let mut notes = Vec::new();
+    for one in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
+        let whose =
+            if one.target.pool.is_some() { format!("of pool {}", one.pool_name) } else { "outside pools".to_owned() };
+        notes.push(format!(
+            "An administrator has adjusted the usage {whose} on {} by {:+} bytes. The tables show it as reported.",
+            one.target.day, one.bytes
+        ));
+    }
+
+    let more = all.count();
+    if more > 0 {
+        notes.push(format!("{more} further adjustments are not listed."));
+    }
+    notes
+}
+
+/// Returns a note about an event that may have affected the period's numbers.
+fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mut Moment) -> Option<String> {
+    let (now, calendar) = (state.now, state.calendar);
+    let matters = calendar.oldest() <= scope.to;
+    match event {
+        // Its record has the time of the backup. The gap after that may reach into the period.
+        Event::ClusterRestored(restored)
+            if matters && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
+        {
+            Some(format!(
+                "Record {seq}: at {}, the cluster was restored to its state as of {now}. All changes between those \
+                 times were lost, except for usage that was resent.",
+                restored.now
+            ))
+        }
+        Event::TimeSet { to, wrong: Some(_), .. } if matters && calendar.today >= scope.from => Some(format!(
+            "Record {seq}: cluster time was set back from {now} to {to}. Misdated usage was moved to the correct \
+             days; quotas, licenses and refusals still reflect the wrong time."
+        )),
+        Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
+            let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };
+            // A zone that is replaced before it takes effect never ended a day.
+            (std::mem::replace(zone_noted, until) != until).then(|| {
+                format!(
+                    "Record {seq}: the time zone was changed. Until {until}, license days ended at midnight in {}.",
+                    state.settings.zone
+                )
+            })
+        }
+        _other => None,
+    }
+}

@@ -1,0 +1,14 @@
+//! What users read and type, in the same form in the APIs, the console and the command line: messages, reports, tables
+//! and the syntax of their input. Nothing here needs a node, and nothing here makes a decision that is replicated.
+
+pub mod address;
+pub mod audit;
+pub mod borrow_proof;
+pub mod build_info;
+pub mod convert;
+pub mod credentials;
+pub mod csv;
+pub mod fields;
+pub mod health;
+pub mod refusal_messages;
+pub mod settings;
