@@ -382,7 +382,8 @@ fn limits(config: &NodeConfig) -> Limits {
     }
 }
 
-/// Starts all listeners. The one for health and metrics comes first, so that it responds while the others start.
+/// Starts all listeners. The one for health and metrics comes last, so that `/readyz` cannot succeed while the
+/// API still refuses connections.
 async fn listen(
     config: &NodeConfig,
     state: &Arc<ServerState>,
@@ -393,7 +394,7 @@ async fn listen(
     let api = api.map(|address| (Serves::Api, address, tls.cloned(), api_runtime.clone()));
     let metrics = (Serves::Metrics, config.metrics_listen, None, Handle::current());
     let mut listeners = Vec::new();
-    for (serves, address, tls, runtime) in std::iter::once(metrics).chain(api) {
+    for (serves, address, tls, runtime) in api.chain([metrics]) {
         let address = supported(address);
         let listener = Listener::start(Arc::clone(state), serves, address, tls, &runtime).await;
         listeners.push(listener.map_err(|source| NodeError::Listen { address, source })?);
