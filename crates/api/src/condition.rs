@@ -6,11 +6,11 @@ use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::{Condition, Conditional, Object, Version};
+use quartermaster_replica::needs_upgrade;
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
 use super::response::Response;
-use super::submit::needs_upgrade;
 
 /// Maximum number of tags in `If-Match`.
 const MAX_TAGS: usize = 16;

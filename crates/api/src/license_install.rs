@@ -8,11 +8,10 @@ use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::signing::{LicenseError, read_license};
-use quartermaster_replica::{Consistency, Reply, metrics};
+use quartermaster_replica::{Consistency, Reply, metrics, needs_upgrade};
 
 use super::Call;
 use super::error::ApiError;
-use super::submit::needs_upgrade;
 
 impl Call {
     /// Reads a document and verifies it with the keys that the cluster trusts. If this node does not know the key, it
@@ -29,9 +28,6 @@ impl Call {
             }
             other => other?,
         };
-        if license.needs_rules_7() && !self.view().state.rules.has_extended_licenses() {
-            return Err(needs_upgrade("a license with `sites`, `issue` or more than 15 seat types").into());
-        }
         if let Some(terms) = license.program() {
             let site = self.cx.site();
             if !site.is_some_and(|site| terms.sites.contains(&site)) {

@@ -15,14 +15,13 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages;
-use quartermaster_replica::{Consistency, View};
+use quartermaster_replica::{Consistency, View, needs_upgrade};
 use quartermaster_types::api::IdTokenRequest;
 
 use super::error::ApiError;
 use super::login::made_token;
 use super::pipeline::count_error;
 use super::request::Head;
-use super::submit::needs_upgrade;
 use super::{Context, submit};
 use crate::auth::oidc::{Claims, OidcError, Person, Provider, quoted};
 use crate::auth::{AuthError, token};

@@ -13,7 +13,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{Consistency, Reply, Unavailable, View};
+use quartermaster_replica::{Consistency, Reply, Unavailable, View, check_rules_version, needs_upgrade};
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
@@ -50,14 +50,6 @@ pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
         client: client.chars().take(MAX_NAME_CHARS).collect::<String>().into(),
         reason: reason.into(),
     })
-}
-
-/// Returns the error for a feature that requires a newer rules version than the cluster runs.
-#[must_use]
-pub(super) fn needs_upgrade(what: &str) -> Unavailable {
-    Unavailable::NeedsUpgrade(format!(
-        "{what} requires an upgrade of every node, followed by `quartermaster cluster upgrade`"
-    ))
 }
 
 /// Returns the request's idempotency key. `body` must not contain secrets, because its hash is written to the log.
@@ -107,6 +99,8 @@ impl Call {
         let is_usage = matches!(command, Command::ReportUsage { .. });
         let origin = if is_usage { None } else { Some(origin(&self.head)?) };
         if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
+            // If the command is too new as well, sending it without the reason would not help.
+            check_rules_version(rules, &command)?;
             return Err(needs_upgrade("giving a reason").into());
         }
 
@@ -196,6 +190,7 @@ async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> 
         before = before.exactly_at(now);
     }
 
+    check_rules_version(before.state.rules, &command)?;
     let reply = check_outcome(before.preview(actor, command))?;
     let starts = outlook::later_start(&before.state, &reply.view.state);
     head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));

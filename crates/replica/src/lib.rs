@@ -42,6 +42,7 @@ pub use types::{
     CertificateStatus, Consistency, NodeDetails, NodeHealth, Obstacles, Page, PageBack, Phase, ShortPast, Unavailable,
 };
 pub use write::reply::Reply;
+pub use write::rules_version::{check_rules_version, needs_upgrade};
 
 /// Discards a result that does not matter, such as that of a send whose receiver may be gone.
 fn ignore<T>(_result: T) {}

@@ -65,7 +65,7 @@ impl<'a> Object<'a> {
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
         Some(match command {
             Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => Object::Pool(&edit.pool),
-            Command::Gate(command) if command.kind() == CommandKind::EditPool => Object::Pool(command.object()),
+            Command::Gate(gate) if command.kind() == CommandKind::EditPool => Object::Pool(gate.object()),
             Command::DeletePool { pool } => Object::Pool(pool),
             Command::EditSlave(edit) => Object::Slave(&edit.slave),
             Command::ForgetSlave { slave } => Object::Slave(slave),

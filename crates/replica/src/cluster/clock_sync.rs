@@ -45,51 +45,8 @@ pub(crate) fn allows_reads(shared: &Shared) -> bool {
 /// Returns true if the encoded intent must be rejected until cluster time is set, because it would be counted toward
 /// the wrong day.
 pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
-    Intent::decode(intent).is_ok_and(|intent| counts_on_a_day(&intent, &intent.command))
-}
-
-fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
-    match command {
-        Command::Conditional(conditional) => counts_on_a_day(intent, &conditional.command),
-        Command::ReportUsage { .. }
-        | Command::Seat(_)
-        | Command::Job(_)
-        | Command::InstallLicense(_)
-        | Command::InstallInstead { .. }
-        | Command::RemoveLicense { .. }
-        | Command::ReplaceLicense(_)
-        | Command::RevokeLicense { .. }
-        | Command::StartGrant(_)
-        | Command::DistrustKey { .. }
-        | Command::TrustKey(_)
-        | Command::ActivateGroup { .. }
-        | Command::CreatePool(_)
-        | Command::EditPool(_)
-        | Command::CreateOwnedPool { .. }
-        | Command::EditOwnedPool { .. }
-        | Command::MoveSlaves(_)
-        | Command::Source(_)
-        | Command::AdjustUsage(_)
-        | Command::Gate(_)
-        | Command::DeletePool { .. } => true,
-        // A new cluster grants its built-in licenses before it serves requests.
-        Command::GrantBuiltin { .. } => intent.actor != system(),
-        Command::InitCluster(_)
-        | Command::RestoreCluster(_)
-        | Command::SetTime(_)
-        | Command::AdoptRules { .. }
-        | Command::UpgradeRules { .. }
-        | Command::Ticket(_)
-        | Command::Node(_)
-        | Command::User(_)
-        | Command::Mark
-        | Command::Backup(_)
-        | Command::ChangeSettings(_)
-        | Command::ChangeSchedule { .. }
-        | Command::SetPolicy { .. }
-        | Command::EditSlave(_)
-        | Command::ForgetSlave { .. } => false,
-    }
+    // A new cluster grants itself its built-in licenses before anybody can set its time.
+    Intent::decode(intent).is_ok_and(|intent| intent.command.spec().needs_correct_time && intent.actor != system())
 }
 
 /// Polls the peers' clocks and steps cluster time when needed.

@@ -18,7 +18,10 @@ use tokio::time::Instant;
 use super::in_memory::InMemory;
 use crate::peers::messages::MembersCall;
 use crate::store::{Damage, Scrubbed};
-use crate::{BackupFiles, Cluster, Consistency, Page, PageBack, Phase, Reply, Stats, Status, Unavailable, View};
+use crate::{
+    BackupFiles, Cluster, Consistency, Page, PageBack, Phase, Reply, Stats, Status, Unavailable, View,
+    check_rules_version,
+};
 
 /// A handle to the replicated state. Cheap to clone.
 #[derive(Clone)]
@@ -58,7 +61,10 @@ impl Replica {
         deadline: Instant,
     ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
         match self {
-            Replica::InMemory(in_memory) => Either::Left(ready(Ok(in_memory.decide(origin, actor, key, command)))),
+            Replica::InMemory(in_memory) => {
+                let allowed = check_rules_version(in_memory.view().state.rules, command);
+                Either::Left(ready(allowed.map(|()| in_memory.decide(origin, actor, key, command))))
+            }
             Replica::Cluster(cluster) => Either::Right(cluster.submit(origin, actor, key, command, deadline)),
         }
     }

@@ -4,5 +4,6 @@ pub(crate) mod batcher;
 pub(crate) mod gather;
 pub(crate) mod pending;
 pub(crate) mod reply;
+pub(crate) mod rules_version;
 pub(crate) mod submit;
 mod window;

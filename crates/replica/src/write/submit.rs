@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::batcher::MAX_INTENT_BYTES;
 use super::pending::{ProposalProgress, ProposalResult};
+use super::rules_version::check_rules_version;
 use crate::apply::journal::MAX_TAIL_BYTES;
 use crate::node::shared::Shared;
 use crate::types::SubmitWhen;
@@ -88,13 +89,14 @@ fn propose<'a>(
     when: SubmitWhen,
 ) -> Result<Proposed<'a>, Unavailable> {
     check_phase(shared, when)?;
+    let rules = shared.published.newest().state.rules;
+    check_rules_version(rules, command)?;
     if when == SubmitWhen::Serving {
         shared.check_quorum()?;
     }
 
     // The intent is encoded once. Retries and the log entry reuse these bytes.
     let id = shared.waiters.next_id();
-    let rules = shared.published.newest().state.rules;
     let intent = Intent::encode_parts(rules, id, actor, key, command, origin);
     if intent.len() > MAX_INTENT_BYTES {
         return Err(Unavailable::TooLarge { bytes: intent.len(), most: MAX_INTENT_BYTES });

@@ -170,7 +170,7 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
             Vec::new()
         }
         Outcome::Done(_) | Outcome::Counted(_) => {
-            rules::of_command(record.kind).clone_into(&mut explanation.rule);
+            record.kind.rule().clone_into(&mut explanation.rule);
             successes::subjects(&mut explanation, record)
         }
     };

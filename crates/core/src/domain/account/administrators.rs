@@ -37,7 +37,7 @@ pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, event
     // These commands take no right and no password away, and some of them are too frequent to visit all users.
     let is_harmless = matches!(command, UserCommand::Oidc(OidcCommand::SignIn(_)) | UserCommand::RecordTokenUse { .. })
         || matches!(
-            command.kind(),
+            command.spec().kind,
             CommandKind::CreateToken
                 | CommandKind::RevokeToken
                 | CommandKind::LockOut

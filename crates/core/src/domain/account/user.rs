@@ -294,28 +294,3 @@ pub enum UserCommand {
     /// Changes trust rules or group links, or signs in with an ID token. Only under rules version 8 or newer.
     Oidc(OidcCommand),
 }
-
-impl UserCommand {
-    /// Returns the kind of the record that this command produces.
-    #[must_use]
-    pub const fn kind(&self) -> CommandKind {
-        match self {
-            UserCommand::CreateUser { .. } | UserCommand::CreateBoundUser { .. } => CommandKind::CreateUser,
-            UserCommand::EditUser { .. } | UserCommand::EditBoundUser { .. } => CommandKind::EditUser,
-            UserCommand::ChangePassword { .. } => CommandKind::ChangePassword,
-            UserCommand::DeleteUser { .. } => CommandKind::DeleteUser,
-            UserCommand::PutRole { .. } => CommandKind::PutRole,
-            UserCommand::DeleteRole { .. } => CommandKind::DeleteRole,
-            UserCommand::CreateToken { .. } => CommandKind::CreateToken,
-            UserCommand::RevokeToken { .. } => CommandKind::RevokeToken,
-            UserCommand::LockOut { .. } => CommandKind::LockOut,
-            UserCommand::PutUserGroup { .. } => CommandKind::PutUserGroup,
-            UserCommand::EditUserGroup { .. } => CommandKind::EditUserGroup,
-            UserCommand::DeleteUserGroup { .. } => CommandKind::DeleteUserGroup,
-            UserCommand::UnlockUser { .. } => CommandKind::UnlockUser,
-            UserCommand::ResetAdmin { .. } => CommandKind::ResetAdmin,
-            UserCommand::RecordTokenUse { .. } => CommandKind::RecordTokenUse,
-            UserCommand::Oidc(command) => command.kind(),
-        }
-    }
-}

@@ -1,7 +1,9 @@
 //! Intents and commands, which request changes to the cluster. The log contains only intents, and each node decides
 //! their outcome when it applies them.
 
-pub(super) mod kind;
+mod kind;
+mod parameters;
+pub mod spec;
 
 pub use kind::{Class, CommandKind};
 use serde::{Deserialize, Serialize};
@@ -197,51 +199,4 @@ pub enum Command {
         license: Box<License>,
         replaced: Vec<LicenseId>,
     },
-}
-
-impl Command {
-    /// Returns the kind of the record that this command produces.
-    #[must_use]
-    pub fn kind(&self) -> CommandKind {
-        match self {
-            Command::InitCluster(_) => CommandKind::InitCluster,
-            Command::ChangeSettings(_) => CommandKind::ChangeSettings,
-            Command::AdoptRules { .. } => CommandKind::AdoptRules,
-            Command::TrustKey(_) => CommandKind::TrustKey,
-            Command::DistrustKey { .. } => CommandKind::DistrustKey,
-            Command::InstallLicense(_) => CommandKind::InstallLicense,
-            Command::RemoveLicense { .. } => CommandKind::RemoveLicense,
-            Command::GrantBuiltin { .. } => CommandKind::GrantBuiltin,
-            Command::ActivateGroup { .. } => CommandKind::ActivateGroup,
-            Command::CreatePool(_) | Command::CreateOwnedPool { .. } => CommandKind::CreatePool,
-            Command::EditPool(_) | Command::EditOwnedPool { .. } => CommandKind::EditPool,
-            Command::DeletePool { .. } => CommandKind::DeletePool,
-            Command::ReportUsage { .. } => CommandKind::ReportUsage,
-            Command::EditSlave(_) => CommandKind::EditSlave,
-            Command::ForgetSlave { .. } => CommandKind::ForgetSlave,
-            Command::User(command) => command.kind(),
-            Command::Ticket(TicketCommand::Create(_)) => CommandKind::CreateTicket,
-            Command::Ticket(TicketCommand::Revoke { .. }) => CommandKind::RevokeTicket,
-            Command::Node(NodeCommand::Join(_)) => CommandKind::JoinNode,
-            Command::Node(NodeCommand::Remove { .. }) => CommandKind::RemoveNode,
-            Command::Node(NodeCommand::Update { .. }) => CommandKind::UpdateNode,
-            Command::Mark => CommandKind::Mark,
-            Command::Seat(command) => command.kind(),
-            Command::Job(command) => command.kind(),
-            Command::SetPolicy { .. } => CommandKind::SetPolicy,
-            Command::ReplaceLicense(_) | Command::InstallInstead { .. } => CommandKind::ReplaceLicense,
-            Command::StartGrant(_) => CommandKind::StartGrant,
-            Command::RevokeLicense { .. } => CommandKind::RevokeLicense,
-            Command::UpgradeRules { .. } => CommandKind::AdoptRules,
-            Command::SetTime(_) => CommandKind::SetTime,
-            Command::ChangeSchedule { .. } => CommandKind::ChangeSettings,
-            Command::Backup(_) => CommandKind::Backup,
-            Command::RestoreCluster(_) => CommandKind::RestoreCluster,
-            Command::Conditional(conditional) => conditional.command.kind(),
-            Command::AdjustUsage(_) => CommandKind::AdjustUsage,
-            Command::MoveSlaves(_) => CommandKind::MoveSlaves,
-            Command::Source(command) => command.kind(),
-            Command::Gate(command) => command.kind(),
-        }
-    }
 }

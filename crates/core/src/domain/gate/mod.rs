@@ -101,16 +101,6 @@ pub enum Entry {
 }
 
 impl GateCommand {
-    pub(super) const fn kind(&self) -> CommandKind {
-        match self {
-            GateCommand::CreatePool { .. } => CommandKind::CreatePool,
-            GateCommand::EditPool { .. } => CommandKind::EditPool,
-            GateCommand::Open { .. } => CommandKind::OpenGate,
-            GateCommand::CheckIn(_) => CommandKind::CheckInAgent,
-            GateCommand::ForgetAgents { .. } => CommandKind::ForgetAgents,
-        }
-    }
-
     /// Returns the pool or host that the command is about.
     pub(super) const fn object(&self) -> &Name {
         match self {

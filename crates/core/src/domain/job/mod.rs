@@ -126,18 +126,6 @@ pub enum JobCommand {
     },
 }
 
-impl JobCommand {
-    /// Returns the kind of the record that this command produces.
-    #[must_use]
-    pub const fn kind(&self) -> CommandKind {
-        match self {
-            JobCommand::Submit(_) => CommandKind::SubmitJob,
-            JobCommand::Cancel { .. } => CommandKind::CancelJob,
-            JobCommand::Close { .. } => CommandKind::CloseSession,
-        }
-    }
-}
-
 /// A job event. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobEvent {

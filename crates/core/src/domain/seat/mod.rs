@@ -136,25 +136,6 @@ pub enum SeatCommand {
     BindReserved { seat_type: Name, binding: Binding, reservations: Vec<Name> },
 }
 
-impl SeatCommand {
-    /// Returns the kind of the record that this command produces.
-    #[must_use]
-    pub const fn kind(&self) -> CommandKind {
-        match self {
-            SeatCommand::Checkout(_) => CommandKind::TakeSeat,
-            SeatCommand::Heartbeat { .. } => CommandKind::KeepSeat,
-            SeatCommand::Claim { .. } => CommandKind::ClaimSeat,
-            SeatCommand::Return { .. } | SeatCommand::Finish { .. } => CommandKind::ReturnSeat,
-            SeatCommand::Release { .. } => CommandKind::ReleaseSeat,
-            SeatCommand::Borrow { .. } => CommandKind::BorrowSeat,
-            SeatCommand::Reserve { .. } => CommandKind::ReserveSeats,
-            SeatCommand::SetRules { .. } => CommandKind::SetSeatRules,
-            SeatCommand::Bind { .. } | SeatCommand::BindReserved { .. } => CommandKind::BindSeats,
-            SeatCommand::Unbind { .. } => CommandKind::UnbindSeats,
-        }
-    }
-}
-
 /// A held seat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {

@@ -181,22 +181,6 @@ pub struct MeterDay {
 }
 
 impl SourceCommand {
-    /// Readings are bulk records; what changes a source's licenses or limits is kept forever.
-    #[must_use]
-    pub const fn kind(&self) -> CommandKind {
-        match self {
-            SourceCommand::Report { description: Some(_), .. }
-            | SourceCommand::Assess { description: Some(_), .. }
-            | SourceCommand::Count { description: Some(_), .. }
-            | SourceCommand::Amend { .. } => CommandKind::DescribeSource,
-            SourceCommand::Report { .. }
-            | SourceCommand::Assess { .. }
-            | SourceCommand::Count { .. }
-            | SourceCommand::Survey { .. } => CommandKind::ReadSource,
-            SourceCommand::Forget { .. } => CommandKind::ForgetSource,
-        }
-    }
-
     /// Returns the source's name.
     #[must_use]
     pub const fn source(&self) -> &Name {

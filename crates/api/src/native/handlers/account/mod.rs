@@ -21,7 +21,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::seats;
 use quartermaster_presentation::convert::name_list;
-use quartermaster_replica::Consistency;
+use quartermaster_replica::{Consistency, needs_upgrade};
 
 use super::list::{self, Rows};
 use super::usage::with_cluster;
@@ -33,7 +33,6 @@ use crate::login::TokenRequest;
 use crate::native::journal_view::{self, credential, token_kind};
 use crate::native::schema;
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// The default lifetime of an API token: one year.
 const DEFAULT_TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
@@ -270,9 +269,6 @@ pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
 pub(in crate::native) async fn unlock_user(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     call.no_body().await?;
-    if !call.view().state.rules.can_unlock_users() {
-        return Err(needs_upgrade("lifting a lockout").into());
-    }
     let command = UserCommand::UnlockUser { name: name.as_str().into() };
     let reply = call.submit(Command::User(command), b"").await?;
     one_user(&reply.view.state, &name, StatusCode::OK)
@@ -358,9 +354,6 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
 
     let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
     let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(default_ttl_ms));
-    if request.restricted && !call.view().state.rules.has_restricted_tokens() {
-        return Err(needs_upgrade("a restricted token").into());
-    }
     let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
     let token_request = TokenRequest { user, kind, label, ttl_ms };
     let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;

@@ -10,7 +10,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::{group_link, trust_rule};
 use quartermaster_presentation::health::{Advice as _, item, quoted};
-use quartermaster_replica::Reply;
+use quartermaster_replica::{Reply, needs_upgrade};
 
 use super::user_group;
 use crate::auth::oidc::{Claims, Provider};
@@ -20,7 +20,6 @@ use crate::native::{errors, schema};
 use crate::oidc_login;
 use crate::oidc_login::SignInError;
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// Maximum size of a request with an ID token. Tokens that list a person's groups can reach 16 KiB.
 const MAX_BODY_BYTES: usize = 64 << 10;
@@ -42,9 +41,6 @@ pub(in crate::native) async fn login(call: &mut Call) -> Result {
 }
 
 async fn submit(call: &mut Call, command: OidcCommand, body: &[u8]) -> Result<Reply> {
-    if !call.view().state.rules.has_oidc() {
-        return Err(needs_upgrade("signing in with OpenID Connect").into());
-    }
     call.submit(Command::User(UserCommand::Oidc(command)), body).await
 }
 
@@ -89,9 +85,6 @@ fn check_breadth(call: &Call, user: &str, rules: &Set<TrustRule>, intended: &Set
 
 /// Returns the provider that an account is to be attached or moved to.
 fn target_provider<'a>(call: &'a Call, name: &str) -> Result<&'a Provider> {
-    if !call.view().state.rules.tracks_access() {
-        return Err(needs_upgrade("changing the identity of an account").into());
-    }
     let provider = call.cx.oidc.named(name).filter(|provider| provider.settings.is_for_people());
     provider.ok_or_else(|| missing("provider for people", name))
 }

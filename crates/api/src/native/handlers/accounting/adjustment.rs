@@ -6,20 +6,18 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::needs_upgrade;
 use quartermaster_types::quantity::volume;
 
 use super::period;
 use crate::error::BadRequest;
 use crate::native::handlers::{Call, Result, bad_body, done};
 use crate::native::schema::{NewAdjustment, UsageAdjustment};
-use crate::submit::{needs_upgrade, origin};
+use crate::submit::origin;
 
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let (request, body) = call.json::<NewAdjustment>().await?;
     let state = &call.view().state;
-    if !state.rules.has_adjustments() {
-        return Err(needs_upgrade("adjusting usage").into());
-    }
 
     let reason = origin(&call.head)?.reason;
     if reason.is_empty() {

@@ -10,6 +10,7 @@ use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_replica::needs_upgrade;
 use tokio::sync::mpsc;
 
 use crate::backup::{Head, write};
@@ -19,7 +20,6 @@ use crate::native::handlers::{Call, Result, done};
 use crate::native::schema;
 use crate::native::schema::moment;
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// Size of a chunk of the response.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -94,9 +94,6 @@ fn size_of(dir: &std::path::Path) -> io::Result<u64> {
 /// Records a backup that the client has saved and verified.
 pub(in crate::native) async fn saved(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SavedBackup>().await?;
-    if !call.view().state.rules.has_backups() {
-        return Err(needs_upgrade("recording a backup").into());
-    }
     let schema::SavedBackup { node, began, seq, bytes } = request;
     let began = moment(&began).map_err(|error| crate::native::handlers::bad_body(error.to_string()))?;
     let backup = Backup { node, began, ended: began, seq, bytes, error: "".into(), scheduled: false };

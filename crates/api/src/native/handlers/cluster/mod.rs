@@ -16,14 +16,13 @@ use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable};
+use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable, needs_upgrade};
 
 use super::{Call, Result, bad_body, done};
 use crate::native::journal_view::backup;
 use crate::native::schema::MemberRole;
 use crate::native::{as_of, schema};
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// The default lifetime of a ticket.
 const DEFAULT_TICKET_TTL_MS: u64 = 3_600_000;
@@ -146,9 +145,6 @@ pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
     let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
     if !right {
-        if !call.view().state.rules.can_set_time() {
-            return Err(needs_upgrade("setting cluster time").into());
-        }
         let set = call.cx.replica.right_time()?;
         let reply = call.submit(Command::SetTime(set), b"").await?;
         if call.head.dry_run {

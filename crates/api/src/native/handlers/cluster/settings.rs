@@ -11,7 +11,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_presentation::convert::domain_changes;
-use quartermaster_replica::Consistency;
+use quartermaster_replica::{Consistency, needs_upgrade};
 use quartermaster_system::zone::is_zone;
 use tokio::time::{Instant, sleep};
 
@@ -19,7 +19,6 @@ use crate::condition::etag;
 use crate::native::handlers::{Call, Result, bad_body, missing};
 use crate::native::schema;
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// Maximum time that the response to a zone change waits for the current day's new end.
 const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -51,8 +50,6 @@ pub(in crate::native) async fn change(call: &mut Call) -> Result {
     let (settings, schedule) = domain_changes(&request);
     let command = if schedule == ChangeSchedule::default() {
         Command::ChangeSettings(settings)
-    } else if !call.view().state.rules.has_backups() {
-        return Err(needs_upgrade("scheduling backups").into());
     } else {
         Command::ChangeSchedule { settings, schedule }
     };

@@ -12,13 +12,13 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::needs_upgrade;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::duration;
 
 use super::{Call, Result, bad_body, done, pool};
 use crate::native::schema::Percent;
 use crate::native::{schema, times};
-use crate::submit::needs_upgrade;
 
 pub(in crate::native) async fn open(call: &mut Call) -> Result {
     let (request, body) = call.json_or_none::<schema::GateOpening>().await?;
@@ -55,9 +55,6 @@ fn end_of_opening(state: &State, text: &str) -> Result<Moment> {
 
 /// Wraps a command, provided that every node can decode it.
 pub(super) fn command(call: &Call, command: GateCommand) -> Result<Command> {
-    if !call.view().state.rules.has_gates() {
-        return Err(needs_upgrade("managing gates and agents").into());
-    }
     Ok(Command::Gate(Box::new(command)))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_core::domain::account::user::TokenKind;
-use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::command::{Class, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::state::State;
@@ -51,8 +51,9 @@ impl Filter {
     pub(in crate::native) async fn of(call: &mut Call) -> Result<Filter> {
         let param = |name| call.head.param(name).map(str::to_owned);
         let (kind, actor, outcome) = (param("kind"), param("actor"), param("outcome"));
-        let is_audit_kind =
-            kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind));
+        let is_audit_kind = kind.as_deref().is_some_and(|kind| {
+            !CommandKind::ALL.iter().any(|known| known.name() == kind && known.class() == Class::Bulk)
+        });
         // Demoted records have these kinds too, but searching them means reading all usage records, so it is opt-in.
         let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;

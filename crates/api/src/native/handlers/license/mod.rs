@@ -14,7 +14,7 @@ use quartermaster_core::projection::groups::{self, GroupView};
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{name_list, term};
-use quartermaster_replica::Reply;
+use quartermaster_replica::{Reply, needs_upgrade};
 use quartermaster_types::text;
 
 use super::account::list_after;
@@ -25,7 +25,7 @@ use crate::native::journal_view::algorithm;
 use crate::native::schema;
 use crate::native::schema::LicenseState;
 use crate::response::Response;
-use crate::submit::{Preview, needs_upgrade};
+use crate::submit::Preview;
 
 pub(in crate::native) fn list_keys(call: &Call) -> Result {
     list::response(call, Some(call.view().state.licensing.keys.len()), |view, after, limit| {
@@ -193,9 +193,6 @@ pub(in crate::native) async fn install(call: &mut Call) -> Result {
 /// query parameter and install the license in addition.
 pub(in crate::native) async fn replace(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    if !call.view().state.rules.replaces_licenses() {
-        return Err(needs_upgrade("replacing a license in one step").into());
-    }
 
     let text = &text::decode(&body).map_err(not_text)?;
     let mut replaced: Vec<LicenseId> = Vec::new();

@@ -15,6 +15,7 @@ use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::pools::{self, PoolView};
+use quartermaster_replica::needs_upgrade;
 use quartermaster_types::quantity;
 
 use super::account::list_after;
@@ -24,7 +25,6 @@ use crate::condition::etag;
 use crate::native::schema;
 use crate::native::schema::{QuotaState, QuotaWord};
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// Maximum number of slaves in the `slaves_used_bytes` of one response.
 const MAX_SLAVES: usize = 10_000;
@@ -132,9 +132,6 @@ pub(in crate::native) async fn edit(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn move_slaves(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::MovedSlaves>().await?;
-    if !call.view().state.rules.can_move_slaves() {
-        return Err(needs_upgrade("moving slaves").into());
-    }
     let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();
     let reply = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.path_param(0).into(), slaves }), &body).await?;
     one(&reply.view.state, call.path_param(0), None, StatusCode::OK)

@@ -9,19 +9,18 @@ use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
 use quartermaster_core::domain::seat::{SeatCommand, bound_queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_replica::needs_upgrade;
 use quartermaster_types::duration::rough;
 
 use crate::native::handlers::{Call, Result, done, seat};
 use crate::native::schema;
 use crate::native::schema::{AttentionItem, Severity, Topic};
-use crate::submit::needs_upgrade;
 
 /// A job that the server has not listed for this long is probably listed under another host name.
 const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
 
 pub(in crate::native) async fn bind(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatBinding>().await?;
-    check_upgraded(call)?;
     let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
     let seat_type = call.path_param(0).into();
     let command = match request.reservations {
@@ -38,13 +37,8 @@ pub(in crate::native) async fn bind(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn unbind(call: &mut Call) -> Result {
     call.no_body().await?;
-    check_upgraded(call)?;
     let command = SeatCommand::Unbind { seat_type: call.path_param(0).into() };
     call.submit(Command::Seat(command), b"").await.map(|_| done())
-}
-
-fn check_upgraded(call: &Call) -> Result<()> {
-    if call.view().state.rules.has_seat_bindings() { Ok(()) } else { Err(needs_upgrade("binding seat types").into()) }
 }
 
 /// Converts a binding to its API form.
@@ -68,11 +62,7 @@ pub(in crate::native) fn shown(state: &State, seat_type: &Name, bound: &BoundTyp
 }
 
 /// Returns the holders of a source's bound features, or `None` if it has none. Other hosts never enter the log.
-pub(in crate::native) fn holders(
-    state: &State,
-    source: &str,
-    mut all: schema::SourceHolders,
-) -> Option<Box<Holders>> {
+pub(in crate::native) fn holders(state: &State, source: &str, mut all: schema::SourceHolders) -> Option<Box<Holders>> {
     let features = state.seats.bindings.of_source(source).map(|(_, bound)| {
         let hosts = all.hosts.remove(bound.binding.feature.as_str()).unwrap_or_default();
         (bound.binding.feature.clone(), hosts.into_iter().map(|(host, seats)| (Name::from(host), seats)).collect())

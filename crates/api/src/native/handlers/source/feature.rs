@@ -9,11 +9,11 @@ use quartermaster_core::domain::source::survey::{Holding, holders_of};
 use quartermaster_core::domain::source::{Meter, Source};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::sources::{current, has_features};
+use quartermaster_replica::needs_upgrade;
 
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, list, missing};
 use crate::native::schema;
-use crate::submit::needs_upgrade;
 
 struct Feature<'a> {
     source_name: &'a Name,

@@ -28,7 +28,7 @@ use quartermaster_core::projection::sources::{current, expiries, meter_named, st
 use quartermaster_core::projection::statement::Period;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::Consistency;
+use quartermaster_replica::{Consistency, needs_upgrade};
 
 use super::accounting::period;
 use super::list::{self, Rows};
@@ -37,7 +37,6 @@ use super::{Call, Result, bad_body, done, missing};
 use crate::native::schema;
 use crate::native::schema::{SourceKind, SourceProblem};
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// The default number of days of history.
 const DEFAULT_DAYS: u32 = 30;
@@ -62,7 +61,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         (None, None, Some(_)) => None,
         _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
     };
-    let has_verdicts = upgraded(call)?.rules.has_source_verdicts();
+    let has_verdicts = call.view().state.rules.has_source_verdicts();
     if !has_verdicts {
         report = report.without_verdict();
     }
@@ -121,13 +120,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
 
 pub(in crate::native) async fn forget(call: &mut Call) -> Result {
     call.no_body().await?;
-    upgraded(call)?;
     call.submit(Command::Source(SourceCommand::Forget { source: call.path_param(0).into() }), b"").await.map(|_| done())
-}
-
-fn upgraded(call: &Call) -> Result<&State> {
-    let state = &*call.view().state;
-    if !state.rules.has_sources() { Err(needs_upgrade("using sources").into()) } else { Ok(state) }
 }
 
 fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter]) -> Description {

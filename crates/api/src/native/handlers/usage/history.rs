@@ -15,6 +15,7 @@ use quartermaster_core::projection::hours::HOURS;
 use quartermaster_core::projection::select::smallest;
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::{day_state, top, totals};
+use quartermaster_replica::needs_upgrade;
 
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::accounting::period;
@@ -23,7 +24,6 @@ use crate::native::handlers::{Call, Result, date, missing, slave};
 use crate::native::schema;
 use crate::native::schema::DayState;
 use crate::response::Response;
-use crate::submit::needs_upgrade;
 
 /// Maximum number of days in a response.
 const MAX_DAYS: u32 = 400;

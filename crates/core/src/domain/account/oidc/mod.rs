@@ -99,16 +99,6 @@ pub enum OidcCommand {
 }
 
 impl OidcCommand {
-    pub(super) const fn kind(&self) -> CommandKind {
-        match self {
-            OidcCommand::SetTrust { .. } | OidcCommand::SetMarkedTrust { .. } => CommandKind::SetTrust,
-            OidcCommand::Attach { .. } => CommandKind::AttachIdentity,
-            OidcCommand::MovePeople { .. } => CommandKind::MovePeople,
-            OidcCommand::SetLinks { .. } => CommandKind::SetLinks,
-            OidcCommand::SignIn(_) => CommandKind::SignIn,
-        }
-    }
-
     /// Returns true if the command adds a rule, a link or an identity, which is as good as creating a credential.
     #[must_use]
     pub fn grants_access(&self, state: &State) -> bool {

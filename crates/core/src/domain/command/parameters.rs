@@ -1,0 +1,176 @@
+//! The parameters of a command that its audit record keeps if it is refused. They are hashed, so a change needs a new
+//! rules version.
+
+use super::Command;
+use crate::domain::account::oidc::OidcCommand;
+use crate::domain::account::user::UserCommand;
+use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
+use crate::domain::cluster::node::{NodeCommand, TicketCommand};
+use crate::domain::cluster::settings::ChangeSettings;
+use crate::domain::engine::origin::RefusedRequest;
+use crate::domain::job::JobCommand;
+use crate::domain::name::{hex, shortened};
+use crate::domain::pool::Quota;
+use crate::domain::seat::SeatCommand;
+
+impl RefusedRequest {
+    fn new(object: &str, numbers: &[(&str, Option<u64>)]) -> RefusedRequest {
+        let numbers = numbers.iter().filter_map(|(name, number)| Some(((*name).into(), (*number)?)));
+        RefusedRequest { object: shortened(object), numbers: numbers.collect() }
+    }
+
+    pub(in crate::domain) fn from_command(command: &Command) -> RefusedRequest {
+        match command {
+            Command::InitCluster(init) => RefusedRequest::new(&init.name, &[]),
+            Command::ChangeSettings(change) => settings(change, ChangeSchedule::default()),
+            Command::ChangeSchedule { settings: change, schedule } => settings(change, *schedule),
+            Command::AdoptRules { rules } | Command::UpgradeRules { rules } => {
+                RefusedRequest::new("", &[("rules", Some(u64::from(*rules)))])
+            }
+            Command::TrustKey(key) => RefusedRequest::new(&key.label, &[]),
+            Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
+            Command::InstallLicense(license) | Command::InstallInstead { license, .. } => {
+                RefusedRequest::new(&license.label, &[])
+            }
+            Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
+            Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
+                RefusedRequest::new(&hex(license), &[])
+            }
+            Command::Mark => RefusedRequest::default(),
+            Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
+            Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
+            Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
+            Command::CreatePool(create) | Command::CreateOwnedPool { create, .. } => {
+                RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))])
+            }
+            Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => {
+                RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))])
+            }
+            Command::MoveSlaves(request) => {
+                RefusedRequest::new(&request.pool, &[("slaves", Some(request.slaves.len() as u64))])
+            }
+            Command::Conditional(conditional) => RefusedRequest::from_command(&conditional.command),
+            Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
+            Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
+            Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
+            Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
+            Command::AdjustUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
+            Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
+            Command::Source(command) => RefusedRequest::new(command.source(), &[]),
+            Command::User(command) => user(command),
+            Command::Ticket(TicketCommand::Create(create)) => {
+                RefusedRequest::new("", &[("ttl_ms", Some(create.ttl_ms))])
+            }
+            Command::Ticket(TicketCommand::Revoke { node })
+            | Command::Node(NodeCommand::Remove { node } | NodeCommand::Update { node, .. }) => {
+                RefusedRequest::new("", &[("node", Some(*node))])
+            }
+            Command::Node(NodeCommand::Join(join)) => {
+                RefusedRequest::new(&join.address.name, &[("node", Some(join.node))])
+            }
+            Command::Seat(command) => seat(command),
+            Command::Job(command) => job(command),
+            Command::SetPolicy { policy, .. } => RefusedRequest::new(policy.name(), &[]),
+            Command::SetTime(set) => RefusedRequest::new("", &[("to_ms", Some(set.to.0))]),
+            Command::Backup(BackupCommand::Begin { node }) => RefusedRequest::new("", &[("node", Some(*node))]),
+            Command::Backup(BackupCommand::End(backup)) => {
+                RefusedRequest::new("", &[("node", Some(backup.node)), ("record", Some(backup.seq))])
+            }
+            Command::RestoreCluster(restore) => RefusedRequest::new(&restore.from, &[("node", Some(restore.node))]),
+        }
+    }
+}
+
+fn settings(change: &ChangeSettings, schedule: ChangeSchedule) -> RefusedRequest {
+    RefusedRequest::new(
+        change.zone.as_deref().unwrap_or_default(),
+        &[
+            ("retention_days", change.retention_days.map(u64::from)),
+            ("retention_bytes", change.retention_bytes),
+            ("report_interval_ms", change.report_interval_ms),
+            ("silent_after_ms", change.silent_after_ms),
+            ("squash_threshold", change.squash_threshold.map(u64::from)),
+            ("lockout_failures", change.lockout_failures.map(u64::from)),
+            ("lockout_ms", change.lockout_ms),
+            ("session_ms", change.session_ms),
+            ("backup_every_ms", schedule.every_ms),
+            ("backup_keep", schedule.keep.map(u64::from)),
+        ],
+    )
+}
+
+fn bytes(quota: Quota) -> Option<u64> {
+    match quota {
+        Quota::Max => None,
+        Quota::Bytes(bytes) => Some(bytes),
+    }
+}
+
+fn user(command: &UserCommand) -> RefusedRequest {
+    match command {
+        UserCommand::CreateUser { name, .. }
+        | UserCommand::EditUser { name, .. }
+        | UserCommand::CreateBoundUser { name, .. }
+        | UserCommand::EditBoundUser { name, .. }
+        | UserCommand::ChangePassword { name, .. }
+        | UserCommand::DeleteUser { name }
+        | UserCommand::PutRole { name, .. }
+        | UserCommand::DeleteRole { name }
+        | UserCommand::PutUserGroup { name, .. }
+        | UserCommand::EditUserGroup { name, .. }
+        | UserCommand::DeleteUserGroup { name }
+        | UserCommand::UnlockUser { name }
+        | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. } | OidcCommand::SetLinks { group: name, .. })
+        | UserCommand::Oidc(OidcCommand::SetMarkedTrust { user: name, .. } | OidcCommand::Attach { user: name, .. })
+        | UserCommand::Oidc(OidcCommand::MovePeople { provider: name, .. })
+        | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
+        UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
+        UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),
+        UserCommand::Oidc(OidcCommand::SignIn(request)) => RefusedRequest::new(&request.identity.subject, &[]),
+        UserCommand::RecordTokenUse { .. } => RefusedRequest::new("", &[]),
+        UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[("for_ms", Some(*for_ms))]),
+    }
+}
+
+fn seat(command: &SeatCommand) -> RefusedRequest {
+    match command {
+        SeatCommand::Checkout(checkout) => {
+            RefusedRequest::new(checkout.seat_type.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
+        }
+        SeatCommand::Heartbeat { id }
+        | SeatCommand::Claim { id, .. }
+        | SeatCommand::Return { id }
+        | SeatCommand::Finish { id, .. }
+        | SeatCommand::Release { id, .. } => RefusedRequest::new("", &[("session", Some(*id))]),
+        SeatCommand::Borrow { id, for_ms } => {
+            RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
+        }
+        SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
+        SeatCommand::Bind { seat_type, binding } => RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))]),
+        SeatCommand::BindReserved { seat_type, .. } | SeatCommand::Unbind { seat_type } => {
+            RefusedRequest::new(seat_type, &[])
+        }
+        SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
+            seat_type,
+            &[
+                ("per_user", changes.per_user.flatten().map(u64::from)),
+                ("per_address", changes.per_address.flatten().map(u64::from)),
+                ("lease_ms", changes.lease_ms),
+                ("place_ms", changes.place_ms),
+                ("borrow_seats", changes.borrow_seats),
+                ("borrow_ms", changes.borrow_ms),
+            ],
+        ),
+    }
+}
+
+fn job(command: &JobCommand) -> RefusedRequest {
+    match command {
+        JobCommand::Submit(ask) => {
+            let numbers = [("session", Some(ask.session)), ("bytes", Some(ask.bytes)), ("run_ms", Some(ask.run_ms))];
+            RefusedRequest::new(&ask.label, &numbers)
+        }
+        JobCommand::Cancel { key } => RefusedRequest::new(key, &[]),
+        JobCommand::Close { session, .. } => RefusedRequest::new("", &[("session", Some(*session))]),
+    }
+}

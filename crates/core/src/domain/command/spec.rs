@@ -1,0 +1,270 @@
+//! The one description of each command: its kind, who may send it, the rules version that introduced it, and whether it
+//! needs correct time.
+
+use super::{Command, CommandKind as Kind};
+use crate::domain::account::oidc::OidcCommand;
+use crate::domain::account::right::{Needs, Owner};
+use crate::domain::account::user::{Right, TokenKind, UserCommand};
+use crate::domain::cluster::node::{NodeCommand, TicketCommand};
+use crate::domain::gate::GateCommand;
+use crate::domain::job::JobCommand;
+use crate::domain::license::License;
+use crate::domain::seat::SeatCommand;
+use crate::domain::source::SourceCommand;
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9};
+
+/// What the engine and the replica need to know about a command, apart from how it is decided.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Spec<'a> {
+    /// The kind of the record that the command produces.
+    pub kind: Kind,
+    /// Who may send the command.
+    pub needs: Needs<'a>,
+    /// The newest feature that the command uses, or `None` if every release can decode and decide it.
+    pub since: Option<Feature>,
+    /// True if the command would count toward the wrong day while cluster time is waiting to be set.
+    pub needs_correct_time: bool,
+}
+
+/// Something that a command can do only since a rules version. An older node would stop if it found it in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Feature {
+    pub rules: u32,
+    /// The subject of the sentence "… requires an upgrade of every node".
+    pub name: &'static str,
+}
+
+const CLUSTER: Needs = Needs::Right(Right::ManageCluster);
+const CLUSTER_OR_SYSTEM: Needs = Needs::SystemOr(Right::ManageCluster);
+const LICENSES: Needs = Needs::Right(Right::InstallLicenses);
+const MANAGE_SEATS: Needs = Needs::Right(Right::ManageSeats);
+const POOLS: Needs = Needs::Right(Right::EditPools);
+const REPORT: Needs = Needs::Right(Right::ReportUsage);
+const TAKE_SEATS: Needs = Needs::Right(Right::TakeSeats);
+const TRUST: Needs = Needs::Right(Right::ManageTrust);
+const USERS: Needs = Needs::Right(Right::ManageUsers);
+
+const GATES: &str = "managing gates and agents";
+
+/// Describes a command that needs correct time.
+fn dated(kind: Kind, needs: Needs<'_>) -> Spec<'_> {
+    Spec { kind, needs, since: None, needs_correct_time: true }
+}
+
+/// Describes a command that also works while cluster time is wrong, so that an operator can sign in and repair it.
+fn undated(kind: Kind, needs: Needs<'_>) -> Spec<'_> {
+    Spec { kind, needs, since: None, needs_correct_time: false }
+}
+
+impl Spec<'_> {
+    fn since(self, rules: u32, name: &'static str) -> Self {
+        self.since_if(true, rules, name)
+    }
+
+    /// Requires a rules version only if the command uses a field that this version introduced.
+    fn since_if(mut self, is_used: bool, rules: u32, name: &'static str) -> Self {
+        if is_used && self.since.is_none_or(|known| known.rules < rules) {
+            self.since = Some(Feature { rules, name });
+        }
+        self
+    }
+}
+
+impl Command {
+    /// Returns the description of this command.
+    #[must_use]
+    pub fn spec(&self) -> Spec<'_> {
+        match self {
+            Command::InitCluster(_) => undated(Kind::InitCluster, Needs::System),
+            Command::RestoreCluster(_) => undated(Kind::RestoreCluster, Needs::System).since(RULES_6, "restoring"),
+            Command::ChangeSettings(_) => undated(Kind::ChangeSettings, CLUSTER),
+            Command::ChangeSchedule { .. } => {
+                undated(Kind::ChangeSettings, CLUSTER).since(RULES_6, "scheduling backups")
+            }
+            Command::SetPolicy { .. } => undated(Kind::SetPolicy, CLUSTER),
+            Command::AdoptRules { .. } => undated(Kind::AdoptRules, CLUSTER),
+            // This command ends an upgrade, so it is sent under the old rules, once all members support the new ones.
+            Command::UpgradeRules { .. } => undated(Kind::AdoptRules, CLUSTER_OR_SYSTEM),
+            Command::SetTime(_) => undated(Kind::SetTime, CLUSTER).since(RULES_6, "setting cluster time"),
+            Command::Backup(_) => undated(Kind::Backup, CLUSTER_OR_SYSTEM).since(RULES_6, "recording a backup"),
+            Command::Mark => undated(Kind::Mark, CLUSTER_OR_SYSTEM),
+
+            Command::TrustKey(_) => dated(Kind::TrustKey, TRUST),
+            Command::DistrustKey { .. } => dated(Kind::DistrustKey, TRUST),
+            Command::InstallLicense(license) => installation(Kind::InstallLicense, license),
+            Command::InstallInstead { license, .. } => {
+                installation(Kind::ReplaceLicense, license).since(RULES_9, "replacing a license in one step")
+            }
+            Command::ReplaceLicense(request) => installation(Kind::ReplaceLicense, &request.license),
+            Command::RemoveLicense { .. } => dated(Kind::RemoveLicense, LICENSES),
+            Command::RevokeLicense { .. } => dated(Kind::RevokeLicense, LICENSES),
+            Command::GrantBuiltin { .. } => dated(Kind::GrantBuiltin, Needs::SystemOr(Right::InstallLicenses)),
+            Command::StartGrant(_) => dated(Kind::StartGrant, LICENSES),
+            Command::ActivateGroup { .. } => dated(Kind::ActivateGroup, POOLS),
+
+            Command::CreatePool(_) => dated(Kind::CreatePool, POOLS),
+            Command::EditPool(_) => dated(Kind::EditPool, POOLS),
+            Command::CreateOwnedPool { .. } => dated(Kind::CreatePool, POOLS).since(RULES_8, "giving a pool an owner"),
+            Command::EditOwnedPool { .. } => dated(Kind::EditPool, POOLS).since(RULES_8, "giving a pool an owner"),
+            Command::DeletePool { .. } => dated(Kind::DeletePool, POOLS),
+            Command::MoveSlaves(_) => dated(Kind::MoveSlaves, POOLS).since(RULES_7, "moving slaves"),
+            Command::EditSlave(_) => undated(Kind::EditSlave, POOLS),
+            Command::ForgetSlave { .. } => undated(Kind::ForgetSlave, POOLS),
+            Command::ReportUsage { .. } => dated(Kind::ReportUsage, REPORT),
+            Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
+
+            Command::Ticket(command) => ticket(command),
+            Command::Node(command) => node(command),
+            Command::User(command) => command.spec(),
+            Command::Seat(command) => seat(command),
+            Command::Job(command) => job(command),
+            Command::Source(command) => source(command).since(RULES_7, "using sources"),
+            Command::Gate(command) => gate(command).since(RULES_9, GATES),
+            Command::Conditional(conditional) => conditional.command.spec().since(RULES_7, "a conditional request"),
+        }
+    }
+
+    /// Returns the kind of the record that this command produces.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        self.spec().kind
+    }
+}
+
+fn installation(kind: Kind, license: &License) -> Spec<'static> {
+    let name = "a license with `sites`, `issue` or more than 15 seat types";
+    dated(kind, LICENSES).since_if(license.needs_rules_7(), RULES_7, name)
+}
+
+fn ticket(command: &TicketCommand) -> Spec<'_> {
+    let needs = Needs::FounderOr(Right::ManageCluster);
+    match command {
+        TicketCommand::Create(_) => undated(Kind::CreateTicket, needs),
+        TicketCommand::Revoke { .. } => undated(Kind::RevokeTicket, needs),
+    }
+}
+
+fn node(command: &NodeCommand) -> Spec<'_> {
+    match command {
+        NodeCommand::Join(_) => undated(Kind::JoinNode, Needs::System),
+        NodeCommand::Remove { .. } => undated(Kind::RemoveNode, CLUSTER_OR_SYSTEM),
+        NodeCommand::Update { .. } => {
+            undated(Kind::UpdateNode, CLUSTER_OR_SYSTEM).since(RULES_7, "recording addresses")
+        }
+    }
+}
+
+impl UserCommand {
+    pub(in crate::domain) fn spec(&self) -> Spec<'_> {
+        let own = |owner| Needs::OwnerOr(owner, Right::ManageUsers);
+        match self {
+            UserCommand::CreateUser { .. } => undated(Kind::CreateUser, USERS),
+            UserCommand::EditUser { .. } => undated(Kind::EditUser, USERS),
+            UserCommand::CreateBoundUser { .. } => {
+                undated(Kind::CreateUser, USERS).since(RULES_8, "binding a user to a source")
+            }
+            UserCommand::EditBoundUser { .. } => {
+                undated(Kind::EditUser, USERS).since(RULES_8, "binding a user to a source")
+            }
+            UserCommand::ChangePassword { name, .. } => undated(Kind::ChangePassword, own(Owner::User(name))),
+            UserCommand::DeleteUser { .. } => undated(Kind::DeleteUser, USERS),
+            UserCommand::PutRole { .. } => undated(Kind::PutRole, USERS),
+            UserCommand::DeleteRole { .. } => undated(Kind::DeleteRole, USERS),
+            UserCommand::PutUserGroup { .. } => undated(Kind::PutUserGroup, USERS),
+            UserCommand::EditUserGroup { .. } => undated(Kind::EditUserGroup, USERS),
+            UserCommand::DeleteUserGroup { .. } => undated(Kind::DeleteUserGroup, USERS),
+            UserCommand::CreateToken { user, kind, .. } => {
+                let is_restricted = *kind == TokenKind::Restricted;
+                undated(Kind::CreateToken, own(Owner::User(user))).since_if(
+                    is_restricted,
+                    RULES_8,
+                    "a restricted token",
+                )
+            }
+            UserCommand::RevokeToken { id } => undated(Kind::RevokeToken, own(Owner::OfToken(*id))),
+            UserCommand::RecordTokenUse { .. } => {
+                undated(Kind::RecordTokenUse, Needs::System).since(RULES_8, "recording the use of tokens")
+            }
+            UserCommand::LockOut { .. } => undated(Kind::LockOut, Needs::System),
+            UserCommand::UnlockUser { .. } => undated(Kind::UnlockUser, USERS).since(RULES_6, "lifting a lockout"),
+            UserCommand::ResetAdmin { .. } => {
+                undated(Kind::ResetAdmin, Needs::System).since(RULES_6, "resetting an administrator")
+            }
+            UserCommand::Oidc(command) => oidc(command).since(RULES_8, "signing in with OpenID Connect"),
+        }
+    }
+}
+
+fn oidc(command: &OidcCommand) -> Spec<'_> {
+    const IDENTITIES: &str = "changing the identity of an account";
+    match command {
+        OidcCommand::SetTrust { .. } => undated(Kind::SetTrust, USERS),
+        OidcCommand::SetMarkedTrust { .. } => undated(Kind::SetTrust, USERS).since(RULES_9, "marking a trust rule"),
+        OidcCommand::SetLinks { .. } => undated(Kind::SetLinks, USERS),
+        OidcCommand::SignIn(_) => undated(Kind::SignIn, Needs::IdToken),
+        OidcCommand::Attach { .. } => undated(Kind::AttachIdentity, USERS).since(RULES_9, IDENTITIES),
+        OidcCommand::MovePeople { .. } => undated(Kind::MovePeople, USERS).since(RULES_9, IDENTITIES),
+    }
+}
+
+/// Users who have lost the right to take seats may still end the seats and jobs that they have.
+fn holder(owner: Owner<'_>) -> Needs<'_> {
+    Needs::OwnerOr(owner, Right::TakeSeats)
+}
+
+fn seat(command: &SeatCommand) -> Spec<'_> {
+    const BINDINGS: &str = "binding seat types";
+    match command {
+        SeatCommand::Checkout(_) => dated(Kind::TakeSeat, TAKE_SEATS),
+        SeatCommand::Heartbeat { .. } => dated(Kind::KeepSeat, TAKE_SEATS),
+        SeatCommand::Claim { .. } => dated(Kind::ClaimSeat, TAKE_SEATS),
+        SeatCommand::Borrow { .. } => dated(Kind::BorrowSeat, TAKE_SEATS),
+        SeatCommand::Return { id } => dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))),
+        SeatCommand::Finish { id, .. } => {
+            dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))).since(RULES_9, "a job's result")
+        }
+        SeatCommand::Release { .. } => dated(Kind::ReleaseSeat, MANAGE_SEATS),
+        SeatCommand::Reserve { .. } => dated(Kind::ReserveSeats, MANAGE_SEATS),
+        SeatCommand::SetRules { .. } => dated(Kind::SetSeatRules, MANAGE_SEATS),
+        SeatCommand::Bind { .. } => dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS),
+        SeatCommand::BindReserved { .. } => {
+            dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_9, "using a server's reservations")
+        }
+        SeatCommand::Unbind { .. } => dated(Kind::UnbindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS),
+    }
+}
+
+fn job(command: &JobCommand) -> Spec<'_> {
+    match command {
+        JobCommand::Submit(_) => dated(Kind::SubmitJob, TAKE_SEATS),
+        JobCommand::Cancel { key } => dated(Kind::CancelJob, holder(Owner::OfJob(key))),
+        JobCommand::Close { session, .. } => dated(Kind::CloseSession, holder(Owner::OfSeat(*session))),
+    }
+}
+
+fn source(command: &SourceCommand) -> Spec<'_> {
+    const SURVEYS: &str = "reporting the holders of features";
+    match command {
+        SourceCommand::Report { description, .. }
+        | SourceCommand::Assess { description, .. }
+        | SourceCommand::Count { description, .. } => {
+            // Readings are bulk records, but a change to a source's licenses or limits is kept forever.
+            let kind = if description.is_some() { Kind::DescribeSource } else { Kind::ReadSource };
+            let has_details = !matches!(command, SourceCommand::Report { .. });
+            dated(kind, REPORT).since_if(has_details, RULES_8, "reporting a verdict or hosts")
+        }
+        SourceCommand::Amend { .. } => dated(Kind::DescribeSource, REPORT).since(RULES_9, SURVEYS),
+        SourceCommand::Survey { .. } => dated(Kind::ReadSource, REPORT).since(RULES_9, SURVEYS),
+        SourceCommand::Forget { .. } => dated(Kind::ForgetSource, POOLS),
+    }
+}
+
+fn gate(command: &GateCommand) -> Spec<'_> {
+    match command {
+        GateCommand::CreatePool { .. } => dated(Kind::CreatePool, POOLS),
+        GateCommand::EditPool { .. } => dated(Kind::EditPool, POOLS),
+        GateCommand::Open { .. } => dated(Kind::OpenGate, POOLS),
+        GateCommand::CheckIn(_) => dated(Kind::CheckInAgent, REPORT),
+        GateCommand::ForgetAgents { .. } => dated(Kind::ForgetAgents, POOLS),
+    }
+}
