@@ -80,14 +80,16 @@ impl Call {
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
+        let rules = self.view.as_ref().map_or(RULES_6, |view| view.state.rules);
+        command.adapt_to(rules);
         if self.route.is_versioned {
-            command = condition::conditional(&self.head, self.view().state.rules, command)?;
+            command = condition::conditional(&self.head, rules, command)?;
         }
         if self.head.dry_run {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
         }
 
-        let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
+        self.view = None;
         let mut key = idempotency_key(&self.head, body)?;
         // A repeated heartbeat must renew again, or its response would promise a lease that began earlier. The
         // keys of a long queue would also displace those of the account's checkouts.

@@ -74,7 +74,7 @@ async fn ten_thousand_logins_of_many_accounts_succeed() {
     let cluster = Arc::new(Cluster::new());
     for number in 0..ACCOUNTS {
         let (name, password) = (Name::from(account(number)), Name::from(HASH));
-        let command = UserCommand::CreateUser { name, password, roles: Set::new(), slave: None };
+        let command = UserCommand::CreateUser { name, password, roles: Set::new(), slave: None, source: None };
         cluster.in_memory.submit(admin(), None, Command::User(command));
     }
     let found = statuses(&cluster, here(), (0..LOGINS).map(|number| body(&account(number), PASSWORD))).await;

@@ -63,7 +63,13 @@ impl World {
 
     fn create_user(&self, name: &str, role: &str) -> u64 {
         let (name, roles) = (name.into(), [role].into_iter().collect());
-        self.submit(Command::User(UserCommand::CreateUser { name, password: HASH.into(), roles, slave: None }))
+        self.submit(Command::User(UserCommand::CreateUser {
+            name,
+            password: HASH.into(),
+            roles,
+            slave: None,
+            source: None,
+        }))
     }
 
     /// Goes on to a later time, or sets cluster time back. Returns the last record.

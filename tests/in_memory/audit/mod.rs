@@ -89,7 +89,7 @@ impl Audited for World {
 
     fn hires(&mut self, name: &str) {
         let (name, password, roles) = (name.into(), "$argon2id$secret".into(), Set::unit("seat_holder".into()));
-        self.must(Command::User(UserCommand::CreateUser { name, password, roles, slave: None }));
+        self.must(Command::User(UserCommand::CreateUser { name, password, roles, slave: None, source: None }));
     }
 
     fn takes(&mut self, user: &str, workers: Option<u64>) {

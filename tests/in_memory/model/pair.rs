@@ -59,9 +59,10 @@ impl Pair {
         assert!(pair.accepts("admin", Command::TrustKey(issuer())));
         for user in USERS {
             let (name, password, roles) = (user.into(), HASH.into(), Set::unit("seat_holder".into()));
-            assert!(
-                pair.accepts("admin", Command::User(UserCommand::CreateUser { name, password, roles, slave: None }))
-            );
+            assert!(pair.accepts(
+                "admin",
+                Command::User(UserCommand::CreateUser { name, password, roles, slave: None, source: None })
+            ));
         }
         pair
     }

@@ -97,7 +97,8 @@ impl Run {
                 name: user.into(),
                 password: HASH.into(),
                 roles,
-                slave: None
+                slave: None,
+                source: None
             })));
         }
 

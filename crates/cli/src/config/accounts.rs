@@ -119,6 +119,7 @@ fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<A
         password: "-".into(),
         roles: names(&roles),
         slave: slave.as_deref().map(Into::into),
+        source: None,
     };
     let shown = User { disabled: None, slave: slave.clone(), source: source.clone(), ..wanted.clone() };
     let user = NewUser {
@@ -149,6 +150,7 @@ fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
         roles: wanted.roles.as_ref().map(names),
         disabled: wanted.disabled,
         slave: slave.map(|slave| slave.map(Into::into)),
+        source: None,
     };
     let (grants, revokes) = compare(before.roles.as_ref(), wanted.roles.as_ref());
     let disables = wanted.disabled == Some(true) && before.disabled != Some(true);

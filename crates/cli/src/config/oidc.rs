@@ -104,7 +104,14 @@ pub(super) fn add_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<
         };
         let request = || Request::set_trust(name, &body);
         let step = Step::towards((Kind::Users, name), (Some(&old), &new), request);
-        add(goal, &at, steps, step, OidcCommand::SetTrust { user: Name::from(name), rules }, effect(&before, after))?;
+        add(
+            goal,
+            &at,
+            steps,
+            step,
+            OidcCommand::SetTrust { user: Name::from(name), rules, intended: None },
+            effect(&before, after),
+        )?;
     }
     for (name, group) in all(&wanted.user_groups) {
         let before = get(&found.user_groups, name).and_then(|group| group.links.clone()).unwrap_or_default();

@@ -71,10 +71,7 @@ impl<'a> Object<'a> {
             Command::ForgetSlave { slave } => Object::Slave(slave),
             Command::User(
                 UserCommand::EditUser { name, .. }
-                | UserCommand::EditBoundUser { name, .. }
-                | UserCommand::Oidc(
-                    OidcCommand::SetTrust { user: name, .. } | OidcCommand::SetMarkedTrust { user: name, .. },
-                )
+                | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. })
                 | UserCommand::DeleteUser { name },
             ) => Object::User(name),
             Command::User(UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name }) => Object::Role(name),

@@ -60,7 +60,7 @@ fn account_command() -> impl Strategy<Value = Command> {
             0 => return create_user(user, role),
             1..=3 => return disable(user),
             4..=6 => UserCommand::DeleteUser { name },
-            7 => UserCommand::EditUser { name, roles: Some(roles), disabled: Some(false), slave: None },
+            7 => UserCommand::EditUser { name, roles: Some(roles), disabled: Some(false), slave: None, source: None },
             8 => return put_group(group, role),
             9 => UserCommand::EditUserGroup { name: group.into(), add: Set::unit(name), remove: Set::new() },
             10 => UserCommand::EditUserGroup { name: group.into(), add: Set::new(), remove: Set::unit(name) },

@@ -10,7 +10,13 @@ use quartermaster_testkit::world::World;
 
 fn user(name: &str, role: &str) -> Command {
     let roles = Set::unit(role.into());
-    Command::User(UserCommand::CreateUser { name: name.into(), password: "$p".into(), roles, slave: None })
+    Command::User(UserCommand::CreateUser {
+        name: name.into(),
+        password: "$p".into(),
+        roles,
+        slave: None,
+        source: None,
+    })
 }
 
 fn role(rights: &[Right]) -> Command {
@@ -39,6 +45,7 @@ fn full(mut world: World) -> World {
             roles: Some(Set::unit("viewer".into())),
             disabled: None,
             slave: None,
+            source: None,
         }),
     ] {
         let outcome = world.run(world.admin(), command);
@@ -54,7 +61,7 @@ fn demotions() -> Vec<Command> {
     let team = || Name::from("team");
     let viewer = || Set::unit(Name::from("viewer"));
     let users = vec![
-        UserCommand::EditUser { name: "bob".into(), roles: Some(viewer()), disabled: None, slave: None },
+        UserCommand::EditUser { name: "bob".into(), roles: Some(viewer()), disabled: None, slave: None, source: None },
         UserCommand::PutRole { name: "lead".into(), rights: Set::unit(Right::View) },
         UserCommand::EditUserGroup { name: team(), add: Set::new(), remove: Set::unit("cid".into()) },
         UserCommand::PutUserGroup { name: team(), roles: viewer(), members: Set::unit("cid".into()) },

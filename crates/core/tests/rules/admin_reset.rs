@@ -34,7 +34,8 @@ fn is_done(outcome: &Outcome) -> bool {
 /// A second administrator with a token.
 fn create(world: &mut World) {
     let roles = Set::unit(Name::from("admin"));
-    let create = UserCommand::CreateUser { name: "ann".into(), password: "$old".into(), roles, slave: None };
+    let create =
+        UserCommand::CreateUser { name: "ann".into(), password: "$old".into(), roles, slave: None, source: None };
     assert!(is_done(&world.run(world.admin(), user(create))));
     let (label, kind) = ("".into(), TokenKind::Api);
     let token = UserCommand::CreateToken { user: "ann".into(), hash: [5; 32], kind, label, ttl_ms: 60_000 };
@@ -43,7 +44,8 @@ fn create(world: &mut World) {
 
 #[test]
 fn a_disabled_deleted_or_powerless_administrator_comes_back_without_old_tokens() {
-    let edit = |disabled, roles| UserCommand::EditUser { name: "ann".into(), roles, disabled, slave: None };
+    let edit =
+        |disabled, roles| UserCommand::EditUser { name: "ann".into(), roles, disabled, slave: None, source: None };
     let lost = [
         edit(Some(true), None),
         edit(None, Some(Set::new())),

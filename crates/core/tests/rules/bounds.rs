@@ -85,6 +85,7 @@ fn tokens(tokens: u32) -> World {
             password: "$argon2id".into(),
             roles: Set::unit("viewer".into()),
             slave: None,
+            source: None,
         };
         world.run(world.admin(), Command::User(create));
     }

@@ -43,7 +43,7 @@ fn world(rules: u32) -> World {
         assert!(is_done(&run(
             &mut world,
             "admin",
-            Command::User(UserCommand::CreateUser { name, password, roles, slave })
+            Command::User(UserCommand::CreateUser { name, password, roles, slave, source: None })
         )));
     }
     world
@@ -377,7 +377,8 @@ fn made_up_names_take_half_of_the_lock_outs_at_most() {
 fn a_binding_to_a_source_is_stored_and_ends_with_its_user() {
     let mut world = world(RULES_8);
     let (name, source) = (Name::from("fleet"), Some("lm".into()));
-    let bind = UserCommand::EditBoundUser { name: name.clone(), roles: None, disabled: None, slave: None, source };
+    let bind =
+        UserCommand::EditUser { name: name.clone(), roles: None, disabled: None, slave: None, source: Some(source) };
     assert!(!is_done(&run(&mut world, "fleet", Command::User(bind.clone()))));
     assert!(is_done(&run(&mut world, "admin", Command::User(bind))));
     assert_eq!(

@@ -41,7 +41,7 @@ pub(crate) fn oidc(command: OidcCommand) -> Command {
 }
 
 pub(crate) fn trust(user: &str, rules: &[TrustRule]) -> Command {
-    oidc(OidcCommand::SetTrust { user: user.into(), rules: rules.to_vec() })
+    oidc(OidcCommand::SetTrust { user: user.into(), rules: rules.to_vec(), intended: None })
 }
 
 pub(crate) fn links(group: &str, links: &[GroupLink]) -> Command {
@@ -50,7 +50,13 @@ pub(crate) fn links(group: &str, links: &[GroupLink]) -> Command {
 
 pub(crate) fn create_user(name: &str, role: &str) -> Command {
     let roles = Set::unit(role.into());
-    Command::User(UserCommand::CreateUser { name: name.into(), password: "$p".into(), roles, slave: None })
+    Command::User(UserCommand::CreateUser {
+        name: name.into(),
+        password: "$p".into(),
+        roles,
+        slave: None,
+        source: None,
+    })
 }
 
 fn create_token(user: &str, kind: TokenKind, ttl_ms: u64) -> Command {
@@ -62,7 +68,13 @@ fn set_password(user: &str) -> Command {
 }
 
 pub(crate) fn disable(user: &str) -> Command {
-    Command::User(UserCommand::EditUser { name: user.into(), roles: None, disabled: Some(true), slave: None })
+    Command::User(UserCommand::EditUser {
+        name: user.into(),
+        roles: None,
+        disabled: Some(true),
+        slave: None,
+        source: None,
+    })
 }
 
 pub(crate) fn refused(refusal: OidcRefusal) -> Outcome {

@@ -13,7 +13,7 @@ use crate::seat_outages::{checkout, is_done, with_seats};
 
 pub(crate) fn holder(world: &mut World, name: &str) {
     let (name, roles) = (name.into(), Set::unit("seat_holder".into()));
-    let create = UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None };
+    let create = UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None, source: None };
     assert!(is_done(&world.run(world.admin(), Command::User(create))));
 }
 
@@ -82,7 +82,13 @@ fn disabling_a_user_ends_logins_even_if_done_before_the_upgrade() {
             assert!(is_done(&world.run(world.user("ann"), command)));
         }
         for disabled in [true, false] {
-            let edit = UserCommand::EditUser { name: "ann".into(), roles: None, disabled: Some(disabled), slave: None };
+            let edit = UserCommand::EditUser {
+                name: "ann".into(),
+                roles: None,
+                disabled: Some(disabled),
+                slave: None,
+                source: None,
+            };
             assert!(is_done(&world.run(world.admin(), Command::User(edit))));
             world.run(world.admin(), Command::UpgradeRules { rules: NEWEST_RULES });
         }

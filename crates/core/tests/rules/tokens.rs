@@ -53,7 +53,13 @@ fn new_password() -> Command {
 }
 
 fn credentials() -> [Command; 6] {
-    let user = UserCommand::CreateUser { name: "ann".into(), password: "$p".into(), roles: Set::new(), slave: None };
+    let user = UserCommand::CreateUser {
+        name: "ann".into(),
+        password: "$p".into(),
+        roles: Set::new(),
+        slave: None,
+        source: None,
+    };
     [
         create(TokenKind::Api, 9, DAY_MS),
         create(TokenKind::Restricted, 9, DAY_MS),

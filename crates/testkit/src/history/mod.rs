@@ -148,10 +148,12 @@ fn account() -> impl Strategy<Value = UserCommand> {
             name,
             password: "$p".into(),
             roles,
-            slave
+            slave,
+            source: None
         }),
-        (anyone(), prop::option::of(roles()), prop::option::of(any::<bool>()))
-            .prop_map(|(name, roles, disabled)| UserCommand::EditUser { name, roles, disabled, slave: None }),
+        (anyone(), prop::option::of(roles()), prop::option::of(any::<bool>())).prop_map(|(name, roles, disabled)| {
+            UserCommand::EditUser { name, roles, disabled, slave: None, source: None }
+        }),
         anyone().prop_map(|name| UserCommand::ChangePassword { name, password: "$q".into() }),
         anyone().prop_map(|name| UserCommand::DeleteUser { name }),
         vec(prop::sample::select(Right::ALL.to_vec()), 0..4)

@@ -118,7 +118,7 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
     let begin = || {
         let users = USERS.map(|name| {
             let (name, roles) = (name.into(), Set::unit("seat_holder".into()));
-            Command::User(UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None })
+            Command::User(UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None, source: None })
         });
         let license = Command::InstallLicense(Box::new(crate::world::seats("begin", "review", 2, 3)));
         let changes = ChangeSeatRules { borrow_seats: Some(1), ..ChangeSeatRules::default() };

@@ -222,7 +222,7 @@ impl Run {
         let user = self.dice.pick(&USERS);
         if self.deleted.remove(user) {
             let (name, password, roles) = (user.into(), HASH.into(), Set::unit("seat_holder".into()));
-            self.administer(UserCommand::CreateUser { name, password, roles, slave: None });
+            self.administer(UserCommand::CreateUser { name, password, roles, slave: None, source: None });
             self.books.groups.insert((user, self.pair.model.today()), BTreeSet::new());
         }
         user

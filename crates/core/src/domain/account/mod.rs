@@ -71,8 +71,6 @@ fn adds_accounts(command: &UserCommand) -> bool {
     match command {
         UserCommand::CreateUser { .. }
         | UserCommand::EditUser { .. }
-        | UserCommand::CreateBoundUser { .. }
-        | UserCommand::EditBoundUser { .. }
         | UserCommand::PutRole { .. }
         | UserCommand::PutUserGroup { .. }
         | UserCommand::EditUserGroup { .. }
@@ -92,22 +90,26 @@ fn adds_accounts(command: &UserCommand) -> bool {
 
 fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Result<Vec<Event>, Refusal> {
     match command {
-        UserCommand::CreateUser { name, password, roles, slave } => {
-            create_user(state, intent, name, password, roles, slave.as_ref())
+        UserCommand::CreateUser { name, password, roles, slave, source } => {
+            let mut events = create_user(state, intent, name, password, roles, slave.as_ref())?;
+            if let Some(source) = source {
+                events.extend(scope::set_source(state, name, Some(source))?);
+            }
+            Ok(events)
         }
-        UserCommand::EditUser { name, roles, disabled, slave } => {
-            edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())
+        UserCommand::EditUser { name, roles, disabled, slave, source } => {
+            // `edit_user` skips this check if it only disables the account, and it does not see the source.
+            if source.is_some() {
+                check_not_above(state, intent, name, find_user(state, name)?)?;
+            }
+
+            let mut events = edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())?;
+            if let Some(source) = source {
+                events.extend(scope::set_source(state, name, source.as_ref())?);
+            }
+            Ok(events)
         }
         UserCommand::ChangePassword { name, password } => change_password(state, intent, name, password),
-        UserCommand::CreateBoundUser { name, password, roles, slave, source } => {
-            let events = create_user(state, intent, name, password, roles, slave.as_ref())?;
-            scope::set_source(state, events, name, Some(source))
-        }
-        UserCommand::EditBoundUser { name, roles, disabled, slave, source } => {
-            check_not_above(state, intent, name, find_user(state, name)?)?;
-            let events = edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())?;
-            scope::set_source(state, events, name, source.as_ref())
-        }
         UserCommand::DeleteUser { name } => delete_user(state, name),
         UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
         UserCommand::DeleteRole { name } => delete_role(state, name),

@@ -26,10 +26,7 @@ fn creates_credential(state: &State, command: &Command) -> bool {
     matches!(
         command,
         Command::User(
-            UserCommand::CreateToken { .. }
-                | UserCommand::ChangePassword { .. }
-                | UserCommand::CreateUser { .. }
-                | UserCommand::CreateBoundUser { .. }
+            UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. } | UserCommand::CreateUser { .. }
         ) | Command::Ticket(TicketCommand::Create(_))
     )
 }

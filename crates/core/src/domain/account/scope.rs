@@ -48,20 +48,15 @@ pub(in crate::domain) fn is_scoped(state: &State, user: &str) -> bool {
     own_source(state, user).is_some()
 }
 
-/// Appends an event for a changed source scope to the events that create or edit a user.
-pub(super) fn set_source(
-    state: &State,
-    mut events: Vec<Event>,
-    name: &Name,
-    source: Option<&Name>,
-) -> Result<Vec<Event>, Refusal> {
+/// Returns the event that changes a user's source scope, or `None` if it is unchanged.
+pub(super) fn set_source(state: &State, name: &Name, source: Option<&Name>) -> Result<Option<Event>, Refusal> {
     if let Some(source) = source {
         check_new_name(state.rules, "source", source)?;
     }
-    if state.accounts.sources.get(name) != source {
-        events.push(Event::UserBound { name: name.clone(), source: source.cloned() });
+    if state.accounts.sources.get(name) == source {
+        return Ok(None);
     }
-    Ok(events)
+    Ok(Some(Event::UserBound { name: name.clone(), source: source.cloned() }))
 }
 
 pub(in crate::domain) fn source_set(state: &mut State, name: &Name, source: Option<&Name>) {

@@ -8,6 +8,7 @@ use super::oidc::OidcCommand;
 use crate::codec::sha256::Hash;
 use crate::domain::command::CommandKind;
 use crate::domain::name::{Name, Set, SlaveId};
+use crate::domain::stored::account::StoredUserCommand;
 use crate::domain::time::Moment;
 
 /// The sender of a command and their credential.
@@ -145,9 +146,9 @@ pub enum TokenKind {
     Api,
     /// Issued with a seat, and valid exactly as long as the seat's session.
     Seat,
-    /// An API token that cannot create credentials. Only under rules version 8 or newer.
+    /// An API token that cannot create credentials.
     Restricted,
-    /// A login that a job got for its ID token. It cannot create credentials. Only under rules version 8 or newer.
+    /// A login that a job got for its ID token. It cannot create credentials.
     Job,
 }
 
@@ -185,8 +186,9 @@ pub struct Token {
     pub expires: Moment,
 }
 
-/// Commands about accounts. New variants go at the end.
+/// Commands about accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredUserCommand", into = "StoredUserCommand")]
 pub enum UserCommand {
     /// Creates a user.
     CreateUser {
@@ -197,6 +199,8 @@ pub enum UserCommand {
         roles: Set<Name>,
         /// The only slave that the user may report for.
         slave: Option<SlaveId>,
+        /// The only source that the user may report on.
+        source: Option<Name>,
     },
     /// Changes a user. Absent fields are left unchanged.
     EditUser {
@@ -207,6 +211,8 @@ pub enum UserCommand {
         disabled: Option<bool>,
         /// The only slave that the user may report for; `Some(None)` lifts the limit.
         slave: Option<Option<SlaveId>>,
+        /// The only source that the user may report on; `Some(None)` lifts the limit.
+        source: Option<Option<Name>>,
     },
     /// Changes a password: the user's own, or anybody's with [`Right::ManageUsers`].
     ChangePassword {
@@ -276,21 +282,11 @@ pub enum UserCommand {
         /// argon2id hash in PHC form.
         password: Name,
     },
-    /// Records that tokens were used. Only nodes send this command, and only since rules version 8.
+    /// Records that tokens were used. Only nodes send this command.
     RecordTokenUse {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
     },
-    /// Like [`UserCommand::CreateUser`], and binds the user to a source. Only under rules version 8 or newer.
-    CreateBoundUser { name: Name, password: Name, roles: Set<Name>, slave: Option<SlaveId>, source: Name },
-    /// Like [`UserCommand::EditUser`], and binds the user to a source, or to none. Only under rules version 8 or newer.
-    EditBoundUser {
-        name: Name,
-        roles: Option<Set<Name>>,
-        disabled: Option<bool>,
-        slave: Option<Option<SlaveId>>,
-        source: Option<Name>,
-    },
-    /// Changes trust rules or group links, or signs in with an ID token. Only under rules version 8 or newer.
+    /// Changes trust rules or group links, or signs in with an ID token.
     Oidc(OidcCommand),
 }

@@ -2,6 +2,7 @@
 //! their outcome when it applies them.
 
 mod kind;
+mod legacy;
 mod parameters;
 pub mod spec;
 

@@ -110,8 +110,6 @@ fn user(command: &UserCommand) -> RefusedRequest {
     match command {
         UserCommand::CreateUser { name, .. }
         | UserCommand::EditUser { name, .. }
-        | UserCommand::CreateBoundUser { name, .. }
-        | UserCommand::EditBoundUser { name, .. }
         | UserCommand::ChangePassword { name, .. }
         | UserCommand::DeleteUser { name }
         | UserCommand::PutRole { name, .. }
@@ -121,7 +119,7 @@ fn user(command: &UserCommand) -> RefusedRequest {
         | UserCommand::DeleteUserGroup { name }
         | UserCommand::UnlockUser { name }
         | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. } | OidcCommand::SetLinks { group: name, .. })
-        | UserCommand::Oidc(OidcCommand::SetMarkedTrust { user: name, .. } | OidcCommand::Attach { user: name, .. })
+        | UserCommand::Oidc(OidcCommand::Attach { user: name, .. })
         | UserCommand::Oidc(OidcCommand::MovePeople { provider: name, .. })
         | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
         UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),

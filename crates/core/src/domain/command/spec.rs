@@ -158,13 +158,11 @@ impl UserCommand {
     pub(in crate::domain) fn spec(&self) -> Spec<'_> {
         let own = |owner| Needs::OwnerOr(owner, Right::ManageUsers);
         match self {
-            UserCommand::CreateUser { .. } => undated(Kind::CreateUser, USERS),
-            UserCommand::EditUser { .. } => undated(Kind::EditUser, USERS),
-            UserCommand::CreateBoundUser { .. } => {
-                undated(Kind::CreateUser, USERS).since(RULES_8, "binding a user to a source")
+            UserCommand::CreateUser { source, .. } => {
+                undated(Kind::CreateUser, USERS).since_if(source.is_some(), RULES_8, "binding a user to a source")
             }
-            UserCommand::EditBoundUser { .. } => {
-                undated(Kind::EditUser, USERS).since(RULES_8, "binding a user to a source")
+            UserCommand::EditUser { source, .. } => {
+                undated(Kind::EditUser, USERS).since_if(source.is_some(), RULES_8, "binding a user to a source")
             }
             UserCommand::ChangePassword { name, .. } => undated(Kind::ChangePassword, own(Owner::User(name))),
             UserCommand::DeleteUser { .. } => undated(Kind::DeleteUser, USERS),
@@ -198,8 +196,9 @@ impl UserCommand {
 fn oidc(command: &OidcCommand) -> Spec<'_> {
     const IDENTITIES: &str = "changing the identity of an account";
     match command {
-        OidcCommand::SetTrust { .. } => undated(Kind::SetTrust, USERS),
-        OidcCommand::SetMarkedTrust { .. } => undated(Kind::SetTrust, USERS).since(RULES_9, "marking a trust rule"),
+        OidcCommand::SetTrust { intended, .. } => {
+            undated(Kind::SetTrust, USERS).since_if(intended.is_some(), RULES_9, "marking a trust rule")
+        }
         OidcCommand::SetLinks { .. } => undated(Kind::SetLinks, USERS),
         OidcCommand::SignIn(_) => undated(Kind::SignIn, Needs::IdToken),
         OidcCommand::Attach { .. } => undated(Kind::AttachIdentity, USERS).since(RULES_9, IDENTITIES),

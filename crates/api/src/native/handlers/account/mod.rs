@@ -215,19 +215,10 @@ fn check_password(password: &str) -> Result<()> {
     quartermaster_presentation::credentials::check_password(password).map_err(|error| bad_body(error.to_string()))
 }
 
-/// Returns the requested change to a user's source scope. Older rules have no such scope, so removing one is a no-op.
-fn source_scope(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
-    match source {
-        _ if call.view().state.rules.binds_users_to_sources() => Ok(source.map(|source| source.map(Name::from))),
-        Some(Some(_)) => Err(needs_upgrade("binding a user to a source").into()),
-        Some(None) | None => Ok(None),
-    }
-}
-
 pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewUser>().await?;
     check_password(&request.password.0)?;
-    let source = source_scope(call, request.source.map(Some))?.flatten();
+    let source = request.source.map(Name::from);
     let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
     let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
     let has_none = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
@@ -235,10 +226,7 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let password = if has_none { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
     let name = request.name.trim().to_owned();
     let (user, roles, slave) = (Name::from(&name), names(request.roles), request.slave.map(Name::from));
-    let command = match source {
-        Some(source) => UserCommand::CreateBoundUser { name: user, password, roles, slave, source },
-        None => UserCommand::CreateUser { name: user, password, roles, slave },
-    };
+    let command = UserCommand::CreateUser { name: user, password, roles, slave, source };
     let reply = call.submit(Command::User(command), scope.as_bytes()).await?;
     one_user(&reply.view.state, &name, StatusCode::CREATED)
 }
@@ -248,10 +236,8 @@ pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::UserChanges>().await?;
     let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
     let slave = request.slave.map(|slave| slave.map(Name::from));
-    let command = match source_scope(call, request.source)? {
-        Some(source) => UserCommand::EditBoundUser { name: user, roles, disabled, slave, source },
-        None => UserCommand::EditUser { name: user, roles, disabled, slave },
-    };
+    let source = request.source.map(|source| source.map(Name::from));
+    let command = UserCommand::EditUser { name: user, roles, disabled, slave, source };
     let reply = call.submit(Command::User(command), &body).await?;
     one_user(&reply.view.state, &name, StatusCode::OK)
 }

@@ -47,18 +47,11 @@ async fn submit(call: &mut Call, command: OidcCommand, body: &[u8]) -> Result<Re
 pub(in crate::native) async fn set_trust(call: &mut Call) -> Result {
     let user = Name::from(call.path_param(0));
     let (request, body) = call.json::<schema::TrustRules>().await?;
-    let state = &call.view().state;
     let rules: Vec<TrustRule> = request.rules.iter().map(trust_rule).collect();
     let intended: Option<Vec<TrustRule>> = request.intended.map(|rules| rules.iter().map(trust_rule).collect());
     check_breadth(call, &user, &rules.iter().cloned().collect(), &intended.iter().flatten().cloned().collect())?;
 
-    let command = match intended {
-        Some(intended) if state.rules.tracks_access() => {
-            OidcCommand::SetMarkedTrust { user: user.clone(), rules, intended }
-        }
-        // Until the upgrade is finalized, a mark lets the rule in, but cannot be stored.
-        Some(_) | None => OidcCommand::SetTrust { user: user.clone(), rules },
-    };
+    let command = OidcCommand::SetTrust { user: user.clone(), rules, intended };
     account::one_user(&submit(call, command, &body).await?.view.state, &user, StatusCode::OK)
 }
 

@@ -21,6 +21,7 @@ use crate::domain::name::{Map, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::oidc::StoredOidcCommand;
 use crate::domain::time::Moment;
 
 /// Maximum number of trust rules of one user, and of links of one user group.
@@ -81,17 +82,21 @@ pub struct Voucher {
     pub groups: Vec<Fingerprint>,
 }
 
-/// Commands about OpenID Connect. New variants go at the end.
+/// Commands about OpenID Connect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredOidcCommand", into = "StoredOidcCommand")]
 pub enum OidcCommand {
     /// Replaces a user's trust rules.
-    SetTrust { user: Name, rules: Vec<TrustRule> },
+    SetTrust {
+        user: Name,
+        rules: Vec<TrustRule>,
+        /// The rules that are broad on purpose. If this is absent, the remaining rules keep their marks.
+        intended: Option<Vec<TrustRule>>,
+    },
     /// Replaces a user group's links.
     SetLinks { group: Name, links: Vec<GroupLink> },
     /// Creates a login for the actor.
     SignIn(Box<SignIn>),
-    /// Like `SetTrust`, and says which rules are broad on purpose. This and all later variants require rules version 9.
-    SetMarkedTrust { user: Name, rules: Vec<TrustRule>, intended: Vec<TrustRule> },
     /// Makes an existing account a person's.
     Attach { user: Name, identity: Box<Identity> },
     /// Moves all people of the issuer `from` to another one.
@@ -104,10 +109,10 @@ impl OidcCommand {
     pub fn grants_access(&self, state: &State) -> bool {
         let oidc = &state.accounts.oidc;
         match self {
-            OidcCommand::SetTrust { user, rules } => !is_subset(rules, &oidc.rules_of(user)),
             OidcCommand::SetLinks { group, links } => !is_subset(links, &oidc.links_of(group)),
-            OidcCommand::SetMarkedTrust { user, rules, intended } => {
-                !is_subset(rules, &oidc.rules_of(user)) || !is_subset(intended, &oidc.intended_of(user))
+            OidcCommand::SetTrust { user, rules, intended } => {
+                !is_subset(rules, &oidc.rules_of(user))
+                    || !is_subset(intended.as_deref().unwrap_or_default(), &oidc.intended_of(user))
             }
             OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. } => true,
             OidcCommand::SignIn(_) => false,
@@ -362,15 +367,16 @@ fn check_count<T: Ord + Clone>(what: &str, all: &Map<Name, Set<T>>, name: &Name,
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &OidcCommand) -> Result<Vec<Event>, Refusal> {
     match command {
-        OidcCommand::SetTrust { user, rules } => trust::set(state, intent, user, rules, None),
         OidcCommand::SetLinks { group, links } => set_links(state, intent, group, links),
         OidcCommand::SignIn(request) => sign_in::decide(state, intent, request),
-        OidcCommand::SetMarkedTrust { .. } | OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. }
+        OidcCommand::SetTrust { intended: Some(_), .. }
+        | OidcCommand::Attach { .. }
+        | OidcCommand::MovePeople { .. }
             if !state.rules.tracks_access() =>
         {
             Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() })
         }
-        OidcCommand::SetMarkedTrust { user, rules, intended } => trust::set(state, intent, user, rules, Some(intended)),
+        OidcCommand::SetTrust { user, rules, intended } => trust::set(state, intent, user, rules, intended.as_deref()),
         OidcCommand::Attach { user, identity } => people::attach(state, intent, user, identity),
         OidcCommand::MovePeople { from, provider, issuer } => people::move_all(state, intent, from, provider, issuer),
     }

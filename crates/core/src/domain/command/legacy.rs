@@ -1,0 +1,26 @@
+//! Lets requests from newer clients work on a cluster that has not finished its upgrade.
+
+use super::Command;
+use crate::domain::account::oidc::OidcCommand;
+use crate::domain::account::user::UserCommand;
+use crate::domain::rules::Rules;
+
+impl Command {
+    /// Clears the fields that these rules cannot store and that would change nothing, such as the removal of something
+    /// that cannot exist yet. Any other new field makes the command too new for the cluster.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a command that is left alone is refused, which is safe")]
+    pub fn adapt_to(&mut self, rules: u32) {
+        match self {
+            Command::User(UserCommand::EditUser { source: source @ Some(None), .. })
+                if !rules.binds_users_to_sources() =>
+            {
+                *source = None
+            }
+            // A mark has already let its rule past the node's check for broad rules.
+            Command::User(UserCommand::Oidc(OidcCommand::SetTrust { intended, .. })) if !rules.tracks_access() => {
+                *intended = None
+            }
+            _other => {}
+        }
+    }
+}

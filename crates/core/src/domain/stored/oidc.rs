@@ -1,0 +1,32 @@
+//! The stored layout of the commands about OpenID Connect.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::account::oidc::sign_in::SignIn;
+use crate::domain::account::oidc::{GroupLink, Identity, OidcCommand, TrustRule};
+use crate::domain::name::Name;
+
+/// The stored form of [`OidcCommand`]. New variants go at the end.
+#[derive(Serialize, Deserialize)]
+pub(in crate::domain) enum StoredOidcCommand {
+    SetTrust { user: Name, rules: Vec<TrustRule> },
+    SetLinks { group: Name, links: Vec<GroupLink> },
+    SignIn(Box<SignIn>),
+    SetMarkedTrust { user: Name, rules: Vec<TrustRule>, intended: Vec<TrustRule> },
+    Attach { user: Name, identity: Box<Identity> },
+    MovePeople { from: Name, provider: Name, issuer: Name },
+}
+
+conversions! {
+    StoredOidcCommand <=> OidcCommand;
+    same:
+        SetLinks { group, links },
+        SignIn(inner),
+        Attach { user, identity },
+        MovePeople { from, provider, issuer };
+
+    [StoredOidcCommand::SetTrust { user, rules }]
+        <=> [OidcCommand::SetTrust { user, rules, intended: None }];
+    [StoredOidcCommand::SetMarkedTrust { user, rules, intended }]
+        <=> [OidcCommand::SetTrust { user, rules, intended: Some(intended) }];
+}
