@@ -36,7 +36,7 @@ fn bound_seats_are_neither_owned_nor_overused() {
     let mut world = World::licensed(100);
     world.upgrade();
     let binding = Binding { source: "eda".into(), feature: "simulator".into(), spare: 0 };
-    world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding }));
+    world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding, reservations: None }));
     world.must(Command::InstallLicense(Box::new(seats("own", "licensed-type", 1, 0))));
     world.hires("ci");
     for _ in 0..2 {

@@ -203,7 +203,7 @@ impl Pair {
     }
 
     pub(super) fn give_back(&mut self, session: usize) {
-        self.as_holder(session, |id| SeatCommand::Return { id });
+        self.as_holder(session, |id| SeatCommand::Return { id, ending: None });
         self.model.give_back(session);
     }
 

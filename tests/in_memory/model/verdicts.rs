@@ -115,7 +115,7 @@ impl Run {
             15..20 => {
                 let nth = self.dice.below(self.checkouts.len() as u64) as usize;
                 if let Some(&(user, Some(id))) = self.checkouts.get(nth) {
-                    self.world.run(self.world.user(user), Command::Seat(SeatCommand::Return { id }));
+                    self.world.run(self.world.user(user), Command::Seat(SeatCommand::Return { id, ending: None }));
                 }
             }
             20..23 => {

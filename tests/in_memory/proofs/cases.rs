@@ -76,7 +76,7 @@ impl Site {
     }
 
     fn give_back(&self, id: u64) {
-        assert!(self.customer.seat(SeatCommand::Return { id }));
+        assert!(self.customer.seat(SeatCommand::Return { id, ending: None }));
     }
 }
 

@@ -87,7 +87,7 @@ impl History<'_> {
                 self.customer.seat(SeatCommand::Borrow { id, for_ms });
                 self.prove(id).await;
             }
-            45..53 => drop(self.customer.seat(SeatCommand::Return { id })),
+            45..53 => drop(self.customer.seat(SeatCommand::Return { id, ending: None })),
             53..57 => drop(self.customer.seat(SeatCommand::Release { id, even_borrowed: true })),
             57..63 => self.buy(now - DAY),
             63..71 => {

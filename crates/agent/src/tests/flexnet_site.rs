@@ -120,7 +120,10 @@ impl Site {
 
         let binding = Binding { source: "eda".into(), feature: "sim".into(), spare: 1 };
         let reservations = vec!["HOST_GROUP cluster".into()];
-        site.submit(Command::Seat(SeatCommand::BindReserved { seat_type: "sim".into(), binding, reservations }), None);
+        site.submit(
+            Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding, reservations: Some(reservations) }),
+            None,
+        );
         // There are no heartbeats, so a job that starves for a day loses its place, which fails the test.
         let changes = ChangeSeatRules { lease_ms: Some(DAY_MS), place_ms: Some(DAY_MS), ..ChangeSeatRules::default() };
         site.submit(Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into() }), None);
@@ -278,12 +281,7 @@ impl Site {
             Step::JobExits(id, ending) => {
                 let job = self.jobs.remove(&id).expect("the job is running");
                 self.check_in(job);
-                self.submit(
-                    Command::Seat(
-                        ending.map_or(SeatCommand::Return { id }, |ending| SeatCommand::Finish { id, ending }),
-                    ),
-                    None,
-                );
+                self.submit(Command::Seat(SeatCommand::Return { id, ending }), None);
                 if ending == Some(Ending::Refused) {
                     assert!(job.requeues < MAX_REQUEUES, "job {} has failed", job.number);
                     self.enqueue(Program { requeues: job.requeues + 1, ..job });

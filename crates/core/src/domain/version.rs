@@ -85,7 +85,6 @@ impl<'a> Object<'a> {
                 SeatCommand::SetRules { seat_type, .. }
                 | SeatCommand::Reserve { seat_type, .. }
                 | SeatCommand::Bind { seat_type, .. }
-                | SeatCommand::BindReserved { seat_type, .. }
                 | SeatCommand::Unbind { seat_type },
             ) => Object::SeatType(seat_type),
             Command::ChangeSettings(_) | Command::ChangeSchedule { .. } | Command::SetPolicy { .. } => Object::Settings,

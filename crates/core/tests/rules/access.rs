@@ -76,15 +76,15 @@ fn an_expired_login_is_good_only_for_the_seats_that_it_asked_for() {
 
     let run = |world: &mut World, command| world.run(job.clone(), Command::Seat(command));
     assert!(is_done(&run(&mut world, SeatCommand::Heartbeat { id: 2 })));
-    assert_eq!(run(&mut world, SeatCommand::Return { id: 1 }), STALE, "another job's seat");
+    assert_eq!(run(&mut world, SeatCommand::Return { id: 1, ending: None }), STALE, "another job's seat");
     assert_eq!(take(&mut world, &job, "review"), STALE, "a second seat");
     assert_eq!(take(&mut world, &job, "other"), STALE);
     assert!(is_done(&take(&mut world, &job, "mesh")), "an announced type");
 
-    assert!(is_done(&world.run(other, Command::Seat(SeatCommand::Return { id: 1 }))));
+    assert!(is_done(&world.run(other, Command::Seat(SeatCommand::Return { id: 1, ending: None }))));
     assert!(is_done(&run(&mut world, SeatCommand::Claim { id: 2, hash: [77; 32] })));
     assert_eq!(run(&mut world, SeatCommand::Borrow { id: 2, for_ms: DAY_MS }), STALE);
-    assert!(is_done(&run(&mut world, SeatCommand::Return { id: 2 })));
+    assert!(is_done(&run(&mut world, SeatCommand::Return { id: 2, ending: None })));
 
     pass_days(&mut world, 6);
     assert!(is_done(&take(&mut world, &job, "mesh")), "a replacement after a long suspension");

@@ -325,7 +325,7 @@ impl Model {
 
         let Some((id, source)) = token.seat else { return };
         let can_keep = self.can(&token.actor, Command::Seat(SeatCommand::Heartbeat { id }))
-            && self.can(&token.actor, Command::Seat(SeatCommand::Return { id }));
+            && self.can(&token.actor, Command::Seat(SeatCommand::Return { id, ending: None }));
         self.expect(can_keep == has_right(self.state(), user, Right::TakeSeats), Violation::SeatCannotBeKept);
         if source.is_none() && self.state().accounts.oidc.person(user).is_none() {
             let is_as_released = has_powers == has_right(self.state(), user, Right::InstallLicenses);

@@ -218,7 +218,7 @@ fn audit_records_are_limited_but_a_seat_can_always_be_returned() {
         assert_eq!(login(&mut world, user), Outcome::Refused(Refusal::AccountLimit { limit: Limit::AuditBytes, most }));
     }
     assert!(!is_done(&run(&mut world, "ci", checkout())));
-    assert!(is_done(&run(&mut world, "ci", Command::Seat(SeatCommand::Return { id: 1 }))));
+    assert!(is_done(&run(&mut world, "ci", Command::Seat(SeatCommand::Return { id: 1, ending: None }))));
     assert_eq!(send(&mut world, "idx7", [report("idx7", 1, 1)]), [COUNTED]);
     spend(&mut world, "admin", Spent { audit_bytes: 1 << 60, ..Spent::default() });
     assert!(is_done(&login(&mut world, "admin")) && is_done(&login(&mut world, "idx1")));
@@ -250,7 +250,7 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
         let mut world = world(rules);
         let key = || Some(IdempotencyKey { key: "k".into(), body: [0; 32] });
         for number in 0..150 {
-            let refused = run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: number }));
+            let refused = run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: number, ending: None }));
             assert!(matches!(refused, Outcome::Refused(Refusal::NotAllowed { .. })));
             world.run_keyed(
                 world.user("guest"),
@@ -263,12 +263,12 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
         let kinds = [CommandKind::ReturnSeat, CommandKind::LockOut, CommandKind::ChangePassword];
         // The first change of the password is no repeat.
         assert_eq!(kinds.map(|kind| audit_records(&world, kind)), [kept, kept, (kept + 1).min(150)]);
-        run(&mut world, "idx1", Command::Seat(SeatCommand::Return { id: 1 }));
+        run(&mut world, "idx1", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
         world
             .run(system(), Command::User(UserCommand::LockOut { user: "ci".into(), address: "::1".into(), for_ms: 1 }));
         assert_is_restored(&world);
         world.now += DAY_MS;
-        run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1 }));
+        run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
         let kinds = [CommandKind::ReturnSeat, CommandKind::LockOut, CommandKind::CountRefusals];
         assert_eq!(kinds.map(|kind| audit_records(&world, kind)), [kept + 2, kept + 1, usize::from(rules == RULES_8)]);
         assert_is_restored(&world);
@@ -279,7 +279,7 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
 fn different_refusals_leave_one_mib_of_audit_records_a_day() {
     let mut world = world(RULES_8);
     spend(&mut world, "guest", Spent { repeat_bytes: MIB - 1, ..Spent::default() });
-    run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1 }));
+    run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
     run(&mut world, "guest", checkout());
     assert_eq!([CommandKind::ReturnSeat, CommandKind::TakeSeat].map(|kind| audit_records(&world, kind)), [1, 0]);
     assert_eq!(world.ledger.state.fair_use.unlisted().map(|counted| counted.count).sum::<u64>(), 1);
@@ -405,7 +405,7 @@ pub(crate) fn sample_events() -> [Event; 2] {
 #[test]
 fn demoted_records_and_counters_keep_their_bytes() {
     let mut world = world(RULES_8);
-    (0..101).for_each(|id| drop(run(&mut world, "guest", Command::Seat(SeatCommand::Return { id }))));
+    (0..101).for_each(|id| drop(run(&mut world, "guest", Command::Seat(SeatCommand::Return { id, ending: None }))));
     let last = Record::decode(&world.journal.last().unwrap().bytes).unwrap();
     let spent = Spent {
         usage_bytes: 1,

@@ -402,7 +402,7 @@ fn binding_commands() -> Vec<Command> {
         holders: Box::new(Holders { interval_ms: 30_000, hosts: vec![("f".into(), vec![("ci-1".into(), 2)])] }),
     };
     vec![
-        Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding: binding() }),
+        Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding: binding(), reservations: None }),
         Command::Source(count),
         Command::Seat(SeatCommand::Unbind { seat_type: "sim".into() }),
     ]

@@ -80,7 +80,7 @@ fn waiting_jobs_are_still_served_after_the_added_workers_are_gone() {
     assert_eq!(world.ledger.state.seats.queue_entries.len(), 2);
 
     for id in [1, 2] {
-        assert!(is_done(&world.run(world.admin(), Command::Seat(SeatCommand::Return { id }))));
+        assert!(is_done(&world.run(world.admin(), Command::Seat(SeatCommand::Return { id, ending: None }))));
     }
     assert_eq!(world.ledger.state.seats.sessions.keys().collect::<Vec<_>>(), [&3]);
 }
@@ -92,7 +92,7 @@ fn positions_count_the_entries_ahead() {
         join_queue(&mut world, "admin");
     }
     for id in (1..=1_000).filter(|id| id % 7 == 1 || (200..600).contains(id)) {
-        assert!(is_done(&world.run(world.admin(), Command::Seat(SeatCommand::Return { id }))));
+        assert!(is_done(&world.run(world.admin(), Command::Seat(SeatCommand::Return { id, ending: None }))));
     }
 
     let seats = &world.ledger.state.seats;

@@ -165,7 +165,7 @@ fn leases_are_extended_over_several_batches() {
 #[test]
 fn a_proof_counts_until_it_ends_whatever_becomes_of_its_seat() {
     let ends = [
-        SeatCommand::Return { id: 1 },
+        SeatCommand::Return { id: 1, ending: None },
         SeatCommand::Release { id: 1, even_borrowed: true },
         SeatCommand::Borrow { id: 1, for_ms: 1_000 },
     ];

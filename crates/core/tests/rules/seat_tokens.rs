@@ -42,7 +42,7 @@ fn about(id: u64) -> [Command; 5] {
         Command::Seat(SeatCommand::Heartbeat { id }),
         Command::Seat(SeatCommand::Claim { id, hash: [9; 32] }),
         Command::Seat(SeatCommand::Borrow { id, for_ms: 60_000 }),
-        Command::Seat(SeatCommand::Return { id }),
+        Command::Seat(SeatCommand::Return { id, ending: None }),
         Command::User(UserCommand::RevokeToken { id }),
     ]
 }

@@ -33,12 +33,12 @@ pub(crate) fn sample_commands() -> Vec<Command> {
             verdict: None,
             survey: Box::new(survey),
         }),
-        Command::Seat(SeatCommand::BindReserved {
+        Command::Seat(SeatCommand::Bind {
             seat_type: "sim".into(),
             binding,
-            reservations: vec!["GROUP ci".into()],
+            reservations: Some(vec!["GROUP ci".into()]),
         }),
-        Command::Seat(SeatCommand::Finish { id: 1, ending: Ending::Refused }),
+        Command::Seat(SeatCommand::Return { id: 1, ending: Some(Ending::Refused) }),
     ]
 }
 

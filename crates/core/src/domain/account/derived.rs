@@ -171,10 +171,7 @@ fn is_for_own_seats(state: &State, token: &Token, intent: &Intent) -> bool {
 
     match &intent.command {
         Command::Seat(
-            SeatCommand::Heartbeat { id }
-            | SeatCommand::Claim { id, .. }
-            | SeatCommand::Return { id }
-            | SeatCommand::Finish { id, .. },
+            SeatCommand::Heartbeat { id } | SeatCommand::Claim { id, .. } | SeatCommand::Return { id, .. },
         )
         | Command::Job(JobCommand::Close { session: id, .. }) => is_own(*id),
         Command::Seat(SeatCommand::Checkout(request)) => match deduplication::token_of_key(state, intent) {

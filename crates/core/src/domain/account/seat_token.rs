@@ -44,8 +44,7 @@ pub(super) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
         Command::Seat(
             SeatCommand::Heartbeat { id }
             | SeatCommand::Claim { id, .. }
-            | SeatCommand::Return { id }
-            | SeatCommand::Finish { id, .. }
+            | SeatCommand::Return { id, .. }
             | SeatCommand::Borrow { id, .. },
         )
         | Command::Job(JobCommand::Close { session: id, .. }) => *id == seat.id,

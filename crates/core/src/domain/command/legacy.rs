@@ -4,6 +4,7 @@ use super::Command;
 use crate::domain::account::oidc::OidcCommand;
 use crate::domain::account::user::UserCommand;
 use crate::domain::rules::Rules;
+use crate::domain::seat::SeatCommand;
 
 impl Command {
     /// Clears the fields that these rules cannot store and that would change nothing, such as the removal of something
@@ -19,6 +20,9 @@ impl Command {
             // A mark has already let its rule past the node's check for broad rules.
             Command::User(UserCommand::Oidc(OidcCommand::SetTrust { intended, .. })) if !rules.tracks_access() => {
                 *intended = None
+            }
+            Command::Seat(SeatCommand::Bind { reservations, .. }) if !rules.needs_seat_evidence() => {
+                reservations.take_if(|names| names.is_empty());
             }
             _other => {}
         }

@@ -137,17 +137,16 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
         }
         SeatCommand::Heartbeat { id }
         | SeatCommand::Claim { id, .. }
-        | SeatCommand::Return { id }
-        | SeatCommand::Finish { id, .. }
+        | SeatCommand::Return { id, .. }
         | SeatCommand::Release { id, .. } => RefusedRequest::new("", &[("session", Some(*id))]),
         SeatCommand::Borrow { id, for_ms } => {
             RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
         }
         SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
-        SeatCommand::Bind { seat_type, binding } => RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))]),
-        SeatCommand::BindReserved { seat_type, .. } | SeatCommand::Unbind { seat_type } => {
-            RefusedRequest::new(seat_type, &[])
+        SeatCommand::Bind { seat_type, binding, reservations: None } => {
+            RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))])
         }
+        SeatCommand::Bind { seat_type, .. } | SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
         SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
             seat_type,
             &[

@@ -218,16 +218,15 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
         SeatCommand::Heartbeat { .. } => dated(Kind::KeepSeat, TAKE_SEATS),
         SeatCommand::Claim { .. } => dated(Kind::ClaimSeat, TAKE_SEATS),
         SeatCommand::Borrow { .. } => dated(Kind::BorrowSeat, TAKE_SEATS),
-        SeatCommand::Return { id } => dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))),
-        SeatCommand::Finish { id, .. } => {
-            dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))).since(RULES_9, "a job's result")
+        SeatCommand::Return { id, ending } => {
+            dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))).since_if(ending.is_some(), RULES_9, "a job's result")
         }
         SeatCommand::Release { .. } => dated(Kind::ReleaseSeat, MANAGE_SEATS),
         SeatCommand::Reserve { .. } => dated(Kind::ReserveSeats, MANAGE_SEATS),
         SeatCommand::SetRules { .. } => dated(Kind::SetSeatRules, MANAGE_SEATS),
-        SeatCommand::Bind { .. } => dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS),
-        SeatCommand::BindReserved { .. } => {
-            dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_9, "using a server's reservations")
+        SeatCommand::Bind { reservations, .. } => {
+            let spec = dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS);
+            spec.since_if(reservations.is_some(), RULES_9, "using a server's reservations")
         }
         SeatCommand::Unbind { .. } => dated(Kind::UnbindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS),
     }

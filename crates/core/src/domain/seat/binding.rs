@@ -230,7 +230,16 @@ pub fn check_not_bound(state: &State, seat_type: &Name) -> Result<(), Refusal> {
 }
 
 /// Binds a type. The source need not exist yet, because it only appears with its agent's first reading.
-pub(super) fn bind(state: &State, seat_type: &Name, binding: &Binding) -> Result<Vec<Event>, Refusal> {
+pub(super) fn bind(
+    state: &State,
+    seat_type: &Name,
+    binding: &Binding,
+    reservations: Option<&[Name]>,
+) -> Result<Vec<Event>, Refusal> {
+    if let Some(names) = reservations {
+        check_count("reservations of a binding", names.len(), MAX_NAMED_RESERVATIONS)?;
+        names.iter().try_for_each(|name| check_text("reservation", name, MAX_NAME_CHARS))?;
+    }
     check(state.rules, seat_type, binding)?;
 
     let seats = &*state.seats;
@@ -250,26 +259,21 @@ pub(super) fn bind(state: &State, seat_type: &Name, binding: &Binding) -> Result
         Some(_) => {}
         None => events.extend(first_count(state, seat_type, binding)),
     }
-    Ok(events)
-}
 
-pub(super) fn bind_reserved(
-    state: &State,
-    seat_type: &Name,
-    binding: &Binding,
-    reservations: &[Name],
-) -> Result<Vec<Event>, Refusal> {
-    check_count("reservations of a binding", reservations.len(), MAX_NAMED_RESERVATIONS)?;
-    reservations.iter().try_for_each(|name| check_text("reservation", name, MAX_NAME_CHARS))?;
-
-    let mut events = bind(state, seat_type, binding)?;
-    if state.seats.evidence.types.get(seat_type).map_or(&[][..], |evidence| &evidence.usable) != reservations {
+    if let Some(names) = reservations
+        && names != usable_reservations(state, seat_type)
+    {
         events.push(Event::Seat(SeatEvent::ReservationsNamed {
             seat_type: seat_type.clone(),
-            reservations: reservations.to_vec(),
+            reservations: names.to_vec(),
         }));
     }
     Ok(events)
+}
+
+/// Returns the server's reservations that the jobs of a bound type can use.
+pub(in crate::domain) fn usable_reservations<'a>(state: &'a State, seat_type: &str) -> &'a [Name] {
+    state.seats.evidence.types.get(seat_type).map_or(&[], |evidence| &evidence.usable)
 }
 
 /// Counts the source's last reading for a new binding. Until the next one, all of its usage is outside.

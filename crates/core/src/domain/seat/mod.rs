@@ -12,6 +12,7 @@ pub mod event;
 pub mod evidence;
 pub mod history;
 mod lease;
+mod legacy;
 pub mod outage;
 pub mod proofs;
 pub mod queue;
@@ -36,6 +37,7 @@ use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, Stamp};
 use crate::codec::sha256::Hash;
+use crate::domain::stored::seat::StoredSeatCommand;
 
 /// Maximum number of sessions at a time in the cluster: a quarter of a million are about 150 MB.
 pub const MAX_SESSIONS: usize = 250_000;
@@ -78,8 +80,9 @@ pub struct Checkout {
     pub client: Name,
 }
 
-/// Commands about seats. New variants go at the end.
+/// Commands about seats.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredSeatCommand", into = "StoredSeatCommand")]
 pub enum SeatCommand {
     /// Takes a seat, or a queue entry. Repeated with the same idempotency key, it returns the same seat, and the new
     /// token replaces the first.
@@ -101,6 +104,8 @@ pub enum SeatCommand {
     Return {
         /// [`Session::id`] or [`QueueEntry::id`]
         id: u64,
+        /// How the job has ended, for a seat of a bound type.
+        ending: Option<evidence::Ending>,
     },
     /// Ends any user's session or queue entry ([`super::account::user::Right::ManageSeats`]).
     Release {
@@ -126,14 +131,15 @@ pub enum SeatCommand {
     },
     /// Changes the rules of a type. Absent fields are left unchanged.
     SetRules { seat_type: Name, changes: Box<ChangeSeatRules> },
-    /// Binds a type to a feature of a source, or changes its binding. Requires rules version 8 or later.
-    Bind { seat_type: Name, binding: Binding },
-    /// Removes a type's binding. Its sessions continue. Requires rules version 8 or later.
+    /// Binds a type to a feature of a source, or changes its binding.
+    Bind {
+        seat_type: Name,
+        binding: Binding,
+        /// The server's reservations that jobs can use. If this is absent, they are left unchanged.
+        reservations: Option<Vec<Name>>,
+    },
+    /// Removes a type's binding. Its sessions continue.
     Unbind { seat_type: Name },
-    /// Like `Return`, and says how the job has ended. Requires rules version 9 or later.
-    Finish { id: u64, ending: evidence::Ending },
-    /// Like `Bind`, and names the server's reservations that jobs can use. Requires rules version 9 or later.
-    BindReserved { seat_type: Name, binding: Binding, reservations: Vec<Name> },
 }
 
 /// A held seat.
@@ -208,6 +214,8 @@ pub(super) fn decide(
     intent: &Intent,
     command: &SeatCommand,
 ) -> Result<Vec<Event>, Refusal> {
+    legacy::check_supported(state.rules, command)?;
+
     let actor = &intent.actor;
     let event = match command {
         SeatCommand::Checkout(checkout) => checkout::decide(state, intent, checkout)?,
@@ -216,28 +224,21 @@ pub(super) fn decide(
             None => return Ok(vec![]),
         },
         SeatCommand::Claim { id, hash } => lease::claim(state, actor, *id, *hash)?,
-        SeatCommand::Return { id } => lease::return_seat(state, actor, *id)?,
+        SeatCommand::Return { id, ending } => {
+            let ended = lease::return_seat(state, actor, *id)?;
+            let finished = ending.map(|ending| event::SeatEvent::Finished { id: *id, ending });
+            return Ok(finished.into_iter().chain([ended]).map(Event::Seat).collect());
+        }
         SeatCommand::Release { id, even_borrowed } => lease::release(state, *id, *even_borrowed)?,
         SeatCommand::Borrow { id, for_ms } => lease::borrow(state, stamp, actor, *id, *for_ms)?,
         SeatCommand::Reserve { seat_type, principal, seats } => {
             return rules::reserve(state, seat_type, principal, *seats);
         }
         SeatCommand::SetRules { seat_type, changes } => return rules::change(state, seat_type, changes),
-        SeatCommand::Bind { .. } | SeatCommand::Unbind { .. } if !state.rules.has_seat_bindings() => {
-            return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
+        SeatCommand::Bind { seat_type, binding, reservations } => {
+            return binding::bind(state, seat_type, binding, reservations.as_deref());
         }
-        SeatCommand::Bind { seat_type, binding } => return binding::bind(state, seat_type, binding),
         SeatCommand::Unbind { seat_type } => return binding::unbind(state, seat_type),
-        SeatCommand::Finish { .. } | SeatCommand::BindReserved { .. } if !state.rules.needs_seat_evidence() => {
-            return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
-        }
-        SeatCommand::Finish { id, ending } => {
-            let ended = lease::return_seat(state, actor, *id)?;
-            return Ok(vec![Event::Seat(event::SeatEvent::Finished { id: *id, ending: *ending }), Event::Seat(ended)]);
-        }
-        SeatCommand::BindReserved { seat_type, binding, reservations } => {
-            return binding::bind_reserved(state, seat_type, binding, reservations);
-        }
     };
     Ok(vec![Event::Seat(event)])
 }

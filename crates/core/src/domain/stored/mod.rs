@@ -40,3 +40,4 @@ macro_rules! conversions {
 pub(super) mod account;
 mod intent;
 pub(super) mod oidc;
+pub(super) mod seat;

@@ -28,7 +28,7 @@ pub(crate) fn command(
         "take" => take(tokens, args)?,
         "beat" => SeatCommand::Heartbeat { id: id(args)? },
         "claim" => SeatCommand::Claim { id: id(args)?, hash: fresh(tokens) },
-        "return" => SeatCommand::Return { id: id(args)? },
+        "return" => SeatCommand::Return { id: id(args)?, ending: None },
         "release" => SeatCommand::Release { id: id(args)?, even_borrowed: args.take_key("borrowed") == Some("true") },
         "borrow" => SeatCommand::Borrow { id: id(args)?, for_ms: span(args.next_pos().ok_or("for how long?")?)? },
         "reserve" => SeatCommand::Reserve {

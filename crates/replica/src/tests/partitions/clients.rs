@@ -130,9 +130,11 @@ impl<'a> Clients<'a> {
             let (command, key, expected) = match (rng.u8(..3), seat) {
                 (0, _) => (usage(&slave_of(home), sequence, unique), None, Some(Operation::Report { bytes: unique })),
                 (1, _) => (edit(unique), Some(&key), Some(Operation::Edit { label: unique })),
-                (_, Some(id)) => {
-                    (Command::Seat(SeatCommand::Return { id }), Some(&key), Some(Operation::SeatReturned { id }))
-                }
+                (_, Some(id)) => (
+                    Command::Seat(SeatCommand::Return { id, ending: None }),
+                    Some(&key),
+                    Some(Operation::SeatReturned { id }),
+                ),
                 (_, None) => (checkout(), Some(&key), None),
             };
             let Some((node, outcome)) = self.write(home, key, &command, &mut rng).await else { continue };

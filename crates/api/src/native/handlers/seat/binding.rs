@@ -23,14 +23,8 @@ pub(in crate::native) async fn bind(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatBinding>().await?;
     let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
     let seat_type = call.path_param(0).into();
-    let command = match request.reservations {
-        Some(names) if call.view().state.rules.needs_seat_evidence() => {
-            let reservations = names.iter().map(|name| name.trim().into()).collect();
-            SeatCommand::BindReserved { seat_type, binding, reservations }
-        }
-        Some(names) if !names.is_empty() => return Err(needs_upgrade("using a server's reservations").into()),
-        Some(_) | None => SeatCommand::Bind { seat_type, binding },
-    };
+    let reservations = request.reservations.map(|names| names.iter().map(|name| name.trim().into()).collect());
+    let command = SeatCommand::Bind { seat_type, binding, reservations };
     let reply = call.submit(Command::Seat(command), &body).await?;
     seat::one(&reply.view.state, call.path_param(0))
 }

@@ -56,12 +56,9 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
         }
     };
 
-    let command = match ending {
-        Some(ending) if call.view().state.seats.evidence.sessions.contains_key(&id) => {
-            SeatCommand::Finish { id, ending }
-        }
-        Some(_) | None => SeatCommand::Return { id },
-    };
+    // Only the seats of bound types keep track of how their jobs end.
+    let is_tracked = call.view().state.seats.evidence.sessions.contains_key(&id);
+    let command = SeatCommand::Return { id, ending: if is_tracked { ending } else { None } };
     end(call, id, command, b"").await
 }
 
