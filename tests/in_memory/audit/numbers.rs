@@ -42,12 +42,12 @@ fn bound_seats_are_neither_owned_nor_overused() {
     for _ in 0..2 {
         world.days_pass(1);
         let meter = Meter { name: "simulator".into(), unit: "seats".into(), daily: false, limit: Some(20) };
-        world.must(Command::Source(SourceCommand::Count {
+        world.must(Command::Source(SourceCommand::Report {
             source: "eda".into(),
             description: Some(Description { licenses: vec![], meters: vec![meter] }.into()),
             reading: Reading { values: vec![("simulator".into(), 0)], ..source_reading(0) },
             verdict: None,
-            holders: Box::new(Holders { interval_ms: 30_000, hosts: vec![] }),
+            holders: Some(Box::new(Holders { interval_ms: 30_000, hosts: vec![] })),
         }));
         world.takes("ci", None);
         assert_eq!(world.ledger.state.seats.tally("review").held, 1);

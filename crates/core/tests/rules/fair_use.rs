@@ -117,7 +117,11 @@ fn login(world: &mut World, user: &str) -> Outcome {
 
 fn describe(world: &mut World, user: &str, source: &str, description: Arc<Description>) -> Outcome {
     let (source, description, reading) = (source.into(), Some(description), source_reading(1));
-    run(world, user, Command::Source(SourceCommand::Report { source, description, reading }))
+    run(
+        world,
+        user,
+        Command::Source(SourceCommand::Report { source, description, reading, verdict: None, holders: None }),
+    )
 }
 
 /// A description of so many meters, whose names have this length.

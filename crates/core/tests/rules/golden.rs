@@ -349,12 +349,15 @@ fn batches() -> [(&'static str, Vec<u8>); 10] {
         source: "lm".into(),
         description: Some(source_description(2)),
         reading: source_reading(7),
+        verdict: None,
+        holders: None,
     };
-    let assess = SourceCommand::Assess {
+    let assess = SourceCommand::Report {
         source: "lm".into(),
         description: None,
         reading: source_reading(7),
-        verdict: source_verdict(4),
+        verdict: Some(source_verdict(4)),
+        holders: None,
     };
     let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
     let (pool, stack, description) = ("web".into(), "enterprise".into(), "d".into());
@@ -394,12 +397,12 @@ fn binding_events(until: Moment) -> [SeatEvent; 4] {
 }
 
 fn binding_commands() -> Vec<Command> {
-    let count = SourceCommand::Count {
+    let count = SourceCommand::Report {
         source: "lm".into(),
         description: None,
         reading: source_reading(7),
         verdict: Some(source_verdict(4)),
-        holders: Box::new(Holders { interval_ms: 30_000, hosts: vec![("f".into(), vec![("ci-1".into(), 2)])] }),
+        holders: Some(Box::new(Holders { interval_ms: 30_000, hosts: vec![("f".into(), vec![("ci-1".into(), 2)])] })),
     };
     vec![
         Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding: binding(), reservations: None }),

@@ -204,7 +204,7 @@ fn command() -> impl Strategy<Value = Command> {
         2 => (pool(), members()).prop_map(|(pool, members)| Command::MoveSlaves(MoveSlaves { pool, slaves: members.named.into_iter().collect() })),
         1 => (pool(), prop::option::of(1_u64..3), 0_u64..4).prop_map(|(source, limit, used)| Command::Source(match used {
             0 => SourceCommand::Forget { source },
-            _ => SourceCommand::Report { source, description: limit.map(source_description), reading: source_reading(used) },
+            _ => SourceCommand::Report { source, description: limit.map(source_description), reading: source_reading(used), verdict: None, holders: None },
         })),
         1 => name(&SLAVES).prop_map(|slave| Command::ForgetSlave { slave }),
         1 => name(&SLAVES).prop_map(|slave| Command::EditSlave(EditSlave { slave, label: Some("mine".into()) })),

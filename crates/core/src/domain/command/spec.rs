@@ -243,12 +243,10 @@ fn job(command: &JobCommand) -> Spec<'_> {
 fn source(command: &SourceCommand) -> Spec<'_> {
     const SURVEYS: &str = "reporting the holders of features";
     match command {
-        SourceCommand::Report { description, .. }
-        | SourceCommand::Assess { description, .. }
-        | SourceCommand::Count { description, .. } => {
+        SourceCommand::Report { description, verdict, holders, .. } => {
             // Readings are bulk records, but a change to a source's licenses or limits is kept forever.
             let kind = if description.is_some() { Kind::DescribeSource } else { Kind::ReadSource };
-            let has_details = !matches!(command, SourceCommand::Report { .. });
+            let has_details = verdict.is_some() || holders.is_some();
             dated(kind, REPORT).since_if(has_details, RULES_8, "reporting a verdict or hosts")
         }
         SourceCommand::Amend { .. } => dated(Kind::DescribeSource, REPORT).since(RULES_9, SURVEYS),

@@ -2,6 +2,7 @@
 //! when. It grants nothing, unless a seat type is [bound](super::seat::binding) to one of its meters.
 
 pub mod amendment;
+mod legacy;
 pub mod survey;
 pub mod verdict;
 
@@ -23,6 +24,7 @@ use super::rules::Rules;
 use super::seat::binding::{self, Holders};
 use super::state::State;
 use super::time::{Day, Moment};
+use crate::domain::stored::source::StoredSourceCommand;
 
 /// Maximum number of sources.
 pub const MAX_SOURCES: usize = 2_000;
@@ -47,8 +49,9 @@ const MAX_ZONE_DAYS: u32 = 2;
 /// Maximum number of removed meters whose history is kept, before rules version 9.
 const MAX_FORMER_METERS: usize = 20;
 
-/// A command about a source. Only since rules version 7.
+/// A command about a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredSourceCommand", into = "StoredSourceCommand")]
 pub enum SourceCommand {
     /// Reports an agent's attempt to read the source.
     Report {
@@ -56,23 +59,16 @@ pub enum SourceCommand {
         /// The source's licenses and limits, if they have changed.
         description: Option<Arc<Description>>,
         reading: Reading,
+        /// The source's verdict, if it has changed.
+        verdict: Option<Arc<Verdict>>,
+        /// The hosts that hold the features that seat types are bound to.
+        holders: Option<Box<Holders>>,
     },
     /// Removes the source and its history.
     Forget { source: Name },
-    /// Like `Report`, for a source whose verdict has changed. Only since rules version 8.
-    Assess { source: Name, description: Option<Arc<Description>>, reading: Reading, verdict: Arc<Verdict> },
-    /// Like `Report`, for a source that seat types are bound to. Only since rules version 8.
-    Count {
-        source: Name,
-        description: Option<Arc<Description>>,
-        reading: Reading,
-        /// The source's verdict, if it has changed.
-        verdict: Option<Arc<Verdict>>,
-        holders: Box<Holders>,
-    },
-    /// Replaces the description, and records only the difference. Only since rules version 9.
+    /// Replaces the description, and records only the difference.
     Amend { source: Name, description: Arc<Description> },
-    /// Reports a successful run of a status program. Only since rules version 9.
+    /// Reports a successful run of a status program.
     Survey { source: Name, reading: Reading, verdict: Option<Arc<Verdict>>, survey: Box<Survey> },
 }
 
@@ -185,8 +181,6 @@ impl SourceCommand {
     #[must_use]
     pub const fn source(&self) -> &Name {
         let (SourceCommand::Report { source, .. }
-        | SourceCommand::Assess { source, .. }
-        | SourceCommand::Count { source, .. }
         | SourceCommand::Amend { source, .. }
         | SourceCommand::Survey { source, .. }
         | SourceCommand::Forget { source }) = self;
@@ -209,69 +203,78 @@ impl SourceEvent {
 }
 
 pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
-    let source = command.source().clone();
-    let exists = state.sources.contains_key(command.source());
-    if let SourceCommand::Forget { .. } = command {
-        if !exists {
-            return Err(Refusal::NoSuchSource { source: shortened(&source) });
+    match command {
+        SourceCommand::Report { source, description, reading, verdict, holders } => {
+            let max_items = admit(state, actor, source)?;
+            check_reading(state, reading)?;
+
+            let mut events = Vec::new();
+            if let Some(description) = description.clone() {
+                check_description(state, source, &description, max_items)?;
+                events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
+            }
+            events.extend(assess(state, source, verdict.as_ref())?);
+            events.push(Event::Source(SourceEvent::Read { source: source.clone(), reading: reading.clone() }));
+
+            if let Some(holders) = holders
+                && state.rules.has_seat_bindings()
+                && let Some(description) =
+                    description.as_ref().or(state.sources.get(source).map(|known| &known.description))
+            {
+                holders.check()?;
+                events.extend(binding::counts(state, source, description, reading, holders));
+            }
+            Ok(events)
         }
-        return Ok(vec![Event::Source(SourceEvent::Forgotten { source })]);
+        SourceCommand::Survey { source, reading, verdict, survey } => {
+            admit(state, actor, source)?;
+            legacy::check_has_surveys(state.rules)?;
+            check_reading(state, reading)?;
+            let assessed = assess(state, source, verdict.as_ref())?;
+            survey.check()?;
+
+            if survey.is_outdated(state, source) {
+                return Ok(Vec::new());
+            }
+            Ok(assessed.into_iter().chain(survey::decide(state, source, reading, survey)).collect())
+        }
+        SourceCommand::Amend { source, description } => {
+            let max_items = admit(state, actor, source)?;
+            legacy::check_has_surveys(state.rules)?;
+            amend(state, source.clone(), description, max_items)
+        }
+        SourceCommand::Forget { source } => {
+            if !state.sources.contains_key(source) {
+                return Err(Refusal::NoSuchSource { source: shortened(source) });
+            }
+            Ok(vec![Event::Source(SourceEvent::Forgotten { source: source.clone() })])
+        }
     }
-    if own_source(state, &actor.user).is_some_and(|own| *own != source) {
+}
+
+/// Checks that the actor may report on a source. Returns the limit on the items of all sources that applies to the actor.
+fn admit(state: &State, actor: &Actor, source: &Name) -> Result<usize, Refusal> {
+    if own_source(state, &actor.user).is_some_and(|own| own != source) {
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
-    check_new_name(state.rules, "source", &source)?;
+    check_new_name(state.rules, "source", source)?;
+
     let factor = if state.rules.has_account_limits() && is_scoped(state, &actor.user) { SCOPED_FACTOR } else { 1 };
-    if !exists {
+    if !state.sources.contains_key(source) {
         check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
-    let max_items = factor * if state.rules.has_surveys() { MAX_SOURCE_ITEMS } else { MAX_SOURCE_ITEMS_BEFORE_RULES_9 };
+    Ok(factor * if state.rules.has_surveys() { MAX_SOURCE_ITEMS } else { MAX_SOURCE_ITEMS_BEFORE_RULES_9 })
+}
 
-    let (description, reading) = match command {
-        SourceCommand::Report { description, reading, .. }
-        | SourceCommand::Assess { description, reading, .. }
-        | SourceCommand::Count { description, reading, .. } => (description, reading),
-        SourceCommand::Survey { reading, .. } if state.rules.has_surveys() => (&None, reading),
-        SourceCommand::Amend { description, .. } if state.rules.has_surveys() => {
-            return amend(state, source, description, max_items);
-        }
-        SourceCommand::Survey { .. } | SourceCommand::Amend { .. } | SourceCommand::Forget { .. } => {
-            return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
-        }
-    };
-    check_reading(state, reading)?;
-
-    let mut events = Vec::new();
-    if let Some(description) = description.clone() {
-        check_description(state, &source, &description, max_items)?;
-        events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
-    }
-    if let SourceCommand::Assess { verdict, .. }
-    | SourceCommand::Count { verdict: Some(verdict), .. }
-    | SourceCommand::Survey { verdict: Some(verdict), .. } = command
-        && state.rules.has_source_verdicts()
-    {
-        verdict.check()?;
-        events.push(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) }));
-    }
-    if let SourceCommand::Survey { survey, .. } = command {
-        survey.check()?;
-        if survey.is_outdated(state, &source) {
-            return Ok(Vec::new());
-        }
-        events.extend(survey::decide(state, &source, reading, survey));
-        return Ok(events);
+/// Returns the event for a changed verdict.
+fn assess(state: &State, source: &Name, verdict: Option<&Arc<Verdict>>) -> Result<Option<Event>, Refusal> {
+    let Some(verdict) = verdict else { return Ok(None) };
+    if !state.rules.has_source_verdicts() {
+        return Ok(None);
     }
 
-    events.push(Event::Source(SourceEvent::Read { source: source.clone(), reading: reading.clone() }));
-    if let SourceCommand::Count { holders, .. } = command
-        && state.rules.has_seat_bindings()
-        && let Some(description) = description.as_ref().or(state.sources.get(&source).map(|known| &known.description))
-    {
-        holders.check()?;
-        events.extend(binding::counts(state, &source, description, reading, holders));
-    }
-    Ok(events)
+    verdict.check()?;
+    Ok(Some(Event::Source(SourceEvent::Assessed { source: source.clone(), verdict: Arc::clone(verdict) })))
 }
 
 fn amend(state: &State, source: Name, description: &Arc<Description>, max_items: usize) -> Result<Vec<Event>, Refusal> {

@@ -41,3 +41,4 @@ pub(super) mod account;
 mod intent;
 pub(super) mod oidc;
 pub(super) mod seat;
+pub(super) mod source;

@@ -87,11 +87,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
     let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
-    let command = match (holders, verdict.map(Arc::new)) {
-        (Some(holders), verdict) => SourceCommand::Count { source, description, reading, verdict, holders },
-        (None, Some(verdict)) => SourceCommand::Assess { source, description, reading, verdict },
-        (None, None) => SourceCommand::Report { source, description, reading },
-    };
+    let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
     call.submit(Command::Source(command), &body).await.map(|_| done())
 }
 
