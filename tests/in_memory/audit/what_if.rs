@@ -25,6 +25,8 @@ fn web(bytes: u64) -> Command {
         quota,
         members,
         description: "".into(),
+        owner: None,
+        policy: None,
     })
 }
 

@@ -139,14 +139,23 @@ impl Pair {
         let (name, quota, own) = (format!("{stack}-{slave}"), Quota::Bytes(size), Some((size, slave)));
         let (pool, known) = (name.as_str().into(), self.model.existing().find(|(_, pool)| pool.name == name));
         if let Some((index, _)) = known {
-            let edit = EditPool { pool, quota: Some(quota), members: None, append: false, description: None };
+            let edit = EditPool {
+                pool,
+                quota: Some(quota),
+                members: None,
+                append: false,
+                description: None,
+                owner: None,
+                policy: None,
+            };
             if self.accepts("admin", Command::EditPool(edit)) {
                 self.model.pools[index].own = own;
             }
             return;
         }
         let members = Members { all: false, named: Set::unit(slave.into()) };
-        let create = CreatePool { pool, stack: stack.into(), quota, members, description: "".into() };
+        let create =
+            CreatePool { pool, stack: stack.into(), quota, members, description: "".into(), owner: None, policy: None };
         if self.accepts("admin", Command::CreatePool(create)) {
             self.model.pools.push(Pool { name, stack, own, deleted: false });
         }

@@ -131,6 +131,8 @@ impl Run {
                     quota: Quota::Bytes(30),
                     members,
                     description: "".into(),
+                    owner: None,
+                    policy: None,
                 };
                 self.accepts(Command::CreatePool(create));
             }

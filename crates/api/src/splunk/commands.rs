@@ -16,6 +16,8 @@ pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
         quota: quota(text("quota")?)?,
         members: args.either("slaves", "peers")?.map(members).unwrap_or_default(),
         description: text("description")?.into(),
+        owner: None,
+        policy: None,
     })
 }
 
@@ -33,6 +35,8 @@ pub(super) fn pool_changes(name: &str, args: &Args) -> Result<EditPool, ApiError
         members: args.either("slaves", "peers")?.map(members),
         append,
         description: args.one("description")?.map(Into::into),
+        owner: None,
+        policy: None,
     })
 }
 
@@ -59,7 +63,7 @@ fn members(text: &str) -> Members {
 }
 
 /// Returns the text that a new pool's idempotency key is bound to. Its hash is stored, so it must never change.
-pub(super) fn creation_text(CreatePool { pool, stack, quota, members, description }: &CreatePool) -> String {
+pub(super) fn creation_text(CreatePool { pool, stack, quota, members, description, .. }: &CreatePool) -> String {
     let (quota, members) = (quota_text(*quota), members_text(members));
     format!(
         "CreatePool {{ pool: {pool:?}, stack: {stack:?}, quota: {quota}, members: {members}, description: {description:?} }}"
@@ -67,7 +71,7 @@ pub(super) fn creation_text(CreatePool { pool, stack, quota, members, descriptio
 }
 
 /// Like [`creation_text`], for changes to a pool.
-pub(super) fn edit_text(EditPool { pool, quota, members, append, description }: &EditPool) -> String {
+pub(super) fn edit_text(EditPool { pool, quota, members, append, description, .. }: &EditPool) -> String {
     let [quota, members] = [quota.map(quota_text), members.as_ref().map(members_text)]
         .map(|text| text.map_or("None".to_owned(), |text| format!("Some({text})")));
     format!(
@@ -110,13 +114,22 @@ mod tests {
     fn idempotency_keys_are_bound_to_the_texts_of_the_releases() {
         let members = Members { all: true, named: ["B", "A\"1"].into_iter().map(SlaveId::from).collect() };
         let (pool, stack, description) = ("web".into(), "enterprise".into(), "".into());
-        let create = CreatePool { pool, stack, quota: Quota::Bytes(5), members, description };
+        let create =
+            CreatePool { pool, stack, quota: Quota::Bytes(5), members, description, owner: None, policy: None };
         assert_eq!(
             creation_text(&create),
             r#"CreatePool { pool: "web", stack: "enterprise", quota: Bytes(5), members: Members { all: true, named: {"A\"1", "B"} }, description: "" }"#
         );
         let description = Some("ours".into());
-        let edit = EditPool { pool: create.pool, quota: Some(Quota::Max), members: None, append: false, description };
+        let edit = EditPool {
+            pool: create.pool,
+            quota: Some(Quota::Max),
+            members: None,
+            append: false,
+            description,
+            owner: None,
+            policy: None,
+        };
         assert_eq!(
             edit_text(&edit),
             r#"EditPool { pool: "web", quota: Some(Max), members: None, append: false, description: Some("ours") }"#

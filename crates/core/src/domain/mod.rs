@@ -74,14 +74,8 @@ fn decide_command<'a>(
         Command::RemoveLicense { license } => license::remove(state, license),
         Command::GrantBuiltin { grant } => license::grant(state, *grant),
         Command::ActivateGroup { group } => license::stack::activate(state, group),
-        Command::CreatePool(create) => pool::create(state, create),
-        Command::EditPool(edit) => pool::edit(state, edit),
-        Command::CreateOwnedPool { create, owner } => {
-            pool::owner::assign(state, actor, pool::create(state, create)?, &create.pool, Some(owner))
-        }
-        Command::EditOwnedPool { edit, owner } => {
-            pool::owner::assign(state, actor, pool::edit(state, edit)?, &edit.pool, owner.as_ref())
-        }
+        Command::CreatePool(create) => pool::create(state, actor, create),
+        Command::EditPool(edit) => pool::edit(state, actor, edit),
         Command::DeletePool { pool } => pool::delete(state, pool),
         Command::MoveSlaves(request) => pool::move_slaves(state, request),
         Command::ReportUsage { reports } => return usage::count_reports(state, actor, reports),

@@ -17,7 +17,7 @@ use super::state::State;
 use crate::codec;
 use crate::codec::blake3::blake3;
 
-/// The format number of the fields that a version hashes, and of the command inside a [`Conditional`].
+/// The format number of the fields that a version hashes.
 const FORMAT: u8 = 1;
 
 /// A hash of an object's editable fields.
@@ -54,7 +54,7 @@ pub enum Condition {
 pub struct Conditional {
     pub condition: Condition,
     /// The inner command, which is never conditional itself.
-    #[serde(with = "plain_command")]
+    #[serde(with = "super::stored::conditional")]
     pub command: Command,
 }
 
@@ -64,8 +64,7 @@ impl<'a> Object<'a> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "most commands edit nothing")]
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
         Some(match command {
-            Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => Object::Pool(&edit.pool),
-            Command::Gate(gate) if command.kind() == CommandKind::EditPool => Object::Pool(gate.object()),
+            Command::EditPool(edit) => Object::Pool(&edit.pool),
             Command::DeletePool { pool } => Object::Pool(pool),
             Command::EditSlave(edit) => Object::Slave(&edit.slave),
             Command::ForgetSlave { slave } => Object::Slave(slave),
@@ -176,30 +175,6 @@ impl Conditional {
             (Condition::OneOf(_) | Condition::Exists, None) => {
                 decided.and(Err(Refusal::ChangedMeanwhile { what, name }))
             }
-        }
-    }
-}
-
-/// Encodes the inner command as bytes, so that its variant is known before it is decoded. Damaged bytes could otherwise
-/// nest commands until the stack overflows.
-mod plain_command {
-    use serde::de::Error as _;
-    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
-
-    use super::{Command, FORMAT, codec};
-
-    /// The number of [`Command::Conditional`].
-    const CONDITIONAL: u32 = 30;
-
-    pub(super) fn serialize<S: Serializer>(command: &Command, to: S) -> Result<S::Ok, S::Error> {
-        codec::encode(FORMAT, command).serialize(to)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Command, D::Error> {
-        let bytes = Vec::<u8>::deserialize(from)?;
-        match codec::decode_front::<u32>(FORMAT, &bytes).map_err(D::Error::custom)? {
-            (CONDITIONAL, _) => Err(D::Error::custom("a condition inside a condition")),
-            _ => codec::decode(FORMAT, &bytes).map_err(D::Error::custom),
         }
     }
 }

@@ -23,8 +23,15 @@ fn world_with(slaves: u64, pools: u64) -> World {
         let slave = format!("S-{number:07}");
         let members = Members { all: false, named: Set::unit(slave.into()) };
         let pool = format!("pool {number:05}").into();
-        let create =
-            CreatePool { pool, stack: "enterprise".into(), quota: Quota::Bytes(1), members, description: "".into() };
+        let create = CreatePool {
+            pool,
+            stack: "enterprise".into(),
+            quota: Quota::Bytes(1),
+            members,
+            description: "".into(),
+            owner: None,
+            policy: None,
+        };
         world.run(world.admin(), Command::CreatePool(create));
     }
     let numbers: Vec<u64> = (0..slaves).collect();

@@ -28,7 +28,7 @@ use crate::golden::golden_lines;
 const POLICY: PolicyChange = PolicyChange { near_at: Some(5_000), close_at: None, warn_only: Some(false) };
 
 fn gate(command: GateCommand) -> Command {
-    Command::Gate(Box::new(command))
+    Command::Gate(command)
 }
 
 fn create() -> Command {
@@ -39,8 +39,10 @@ fn create() -> Command {
         quota: Quota::Bytes(10),
         members,
         description: "".into(),
+        owner: None,
+        policy: Some(POLICY),
     };
-    gate(GateCommand::CreatePool { create, owner: None, policy: POLICY })
+    Command::CreatePool(create)
 }
 
 fn check_in(host: &str, state: GateState) -> Command {
@@ -61,10 +63,18 @@ fn sample_agent() -> (AgentKey, Agent) {
 }
 
 pub(crate) fn sample_commands() -> Vec<Command> {
-    let edit = EditPool { pool: "web".into(), quota: None, members: None, append: false, description: None };
+    let edit = EditPool {
+        pool: "web".into(),
+        quota: None,
+        members: None,
+        append: false,
+        description: None,
+        owner: Some(None),
+        policy: Some(POLICY),
+    };
     vec![
         create(),
-        gate(GateCommand::EditPool { edit, owner: Some(None), policy: POLICY }),
+        Command::EditPool(edit),
         gate(GateCommand::Open { pool: "web".into(), until: Some(Moment(1)) }),
         check_in("h", GateState::Closed),
         gate(GateCommand::ForgetAgents { host: "h".into() }),

@@ -361,10 +361,25 @@ fn batches() -> [(&'static str, Vec<u8>); 10] {
     };
     let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
     let (pool, stack, description) = ("web".into(), "enterprise".into(), "d".into());
-    let create = CreatePool { pool, stack, quota: Quota::Max, members: Members::default(), description };
-    let edit = EditPool { pool: "web".into(), quota: None, members: None, append: false, description: None };
-    let owned =
-        [Command::CreateOwnedPool { create, owner: "team".into() }, Command::EditOwnedPool { edit, owner: None }];
+    let create = CreatePool {
+        pool,
+        stack,
+        quota: Quota::Max,
+        members: Members::default(),
+        description,
+        owner: Some("team".into()),
+        policy: None,
+    };
+    let edit = EditPool {
+        pool: "web".into(),
+        quota: None,
+        members: None,
+        append: false,
+        description: None,
+        owner: Some(None),
+        policy: None,
+    };
+    let owned = [Command::CreatePool(create), Command::EditPool(edit)];
     [
         batch(first.into()),
         batch([conditional.into(), vec![moving]].concat()),

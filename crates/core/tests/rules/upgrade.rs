@@ -29,7 +29,15 @@ fn origin() -> Origin {
 fn too_large() -> Command {
     let (pool, stack) = ("p1".into(), "enterprise".into());
     let (members, description) = (Members::default(), "".into());
-    Command::CreatePool(CreatePool { pool, stack, quota: Quota::Bytes(71), members, description })
+    Command::CreatePool(CreatePool {
+        pool,
+        stack,
+        quota: Quota::Bytes(71),
+        members,
+        description,
+        owner: None,
+        policy: None,
+    })
 }
 
 /// Applies a command that came from a request, and returns its record.

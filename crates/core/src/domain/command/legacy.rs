@@ -24,6 +24,7 @@ impl Command {
             Command::Seat(SeatCommand::Bind { reservations, .. }) if !rules.needs_seat_evidence() => {
                 reservations.take_if(|names| names.is_empty());
             }
+            Command::EditPool(edit) if edit.owner == Some(None) && !rules.has_pool_owners() => edit.owner = None,
             _other => {}
         }
     }

@@ -31,6 +31,7 @@ use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 use crate::codec::sha256::Hash;
+use crate::domain::stored::command::StoredCommand;
 
 /// The unique id of an intent. It consists of the id of the node that accepted the intent, a number that identifies
 /// the node's process, and a counter.
@@ -72,8 +73,9 @@ pub struct Intent {
     pub origin: Option<Box<Origin>>,
 }
 
-/// A change to the cluster. New variants go at the end, because the encoding stores the variant's index.
+/// A change to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredCommand", into = "StoredCommand")]
 pub enum Command {
     /// Initializes a cluster with its identity, first node and first administrator. This is the first log entry.
     InitCluster(super::cluster::InitCluster),
@@ -181,18 +183,8 @@ pub enum Command {
     MoveSlaves(MoveSlaves),
     /// Records data from an external license server, or removes such a server.
     Source(SourceCommand),
-    /// Creates a pool that a user group owns. Requires rules version 8 or later.
-    CreateOwnedPool {
-        create: CreatePool,
-        owner: Name,
-    },
-    /// Changes a pool, and sets or removes its owner. Requires rules version 8 or later.
-    EditOwnedPool {
-        edit: EditPool,
-        owner: Option<Name>,
-    },
     /// A command about gates or their agents. Requires rules version 9 or later.
-    Gate(Box<GateCommand>),
+    Gate(GateCommand),
     /// Corrects the usage of a day. Requires rules version 9 or later.
     AdjustUsage(Box<AdjustUsage>),
     /// Installs a verified license and removes others in the same record. Requires rules version 9 or later.

@@ -40,12 +40,10 @@ impl RefusedRequest {
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
-            Command::CreatePool(create) | Command::CreateOwnedPool { create, .. } => {
-                RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))])
-            }
-            Command::EditPool(edit) | Command::EditOwnedPool { edit, .. } => {
-                RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))])
-            }
+            Command::CreatePool(create) if create.policy.is_some() => RefusedRequest::new(&create.pool, &[]),
+            Command::EditPool(edit) if edit.policy.is_some() => RefusedRequest::new(&edit.pool, &[]),
+            Command::CreatePool(create) => RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))]),
+            Command::EditPool(edit) => RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))]),
             Command::MoveSlaves(request) => {
                 RefusedRequest::new(&request.pool, &[("slaves", Some(request.slaves.len() as u64))])
             }

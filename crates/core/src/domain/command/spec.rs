@@ -102,10 +102,12 @@ impl Command {
             Command::StartGrant(_) => dated(Kind::StartGrant, LICENSES),
             Command::ActivateGroup { .. } => dated(Kind::ActivateGroup, POOLS),
 
-            Command::CreatePool(_) => dated(Kind::CreatePool, POOLS),
-            Command::EditPool(_) => dated(Kind::EditPool, POOLS),
-            Command::CreateOwnedPool { .. } => dated(Kind::CreatePool, POOLS).since(RULES_8, "giving a pool an owner"),
-            Command::EditOwnedPool { .. } => dated(Kind::EditPool, POOLS).since(RULES_8, "giving a pool an owner"),
+            Command::CreatePool(create) => dated(Kind::CreatePool, POOLS)
+                .since_if(create.owner.is_some(), RULES_8, "giving a pool an owner")
+                .since_if(create.policy.is_some(), RULES_9, GATES),
+            Command::EditPool(edit) => dated(Kind::EditPool, POOLS)
+                .since_if(edit.owner.is_some(), RULES_8, "giving a pool an owner")
+                .since_if(edit.policy.is_some(), RULES_9, GATES),
             Command::DeletePool { .. } => dated(Kind::DeletePool, POOLS),
             Command::MoveSlaves(_) => dated(Kind::MoveSlaves, POOLS).since(RULES_7, "moving slaves"),
             Command::EditSlave(_) => undated(Kind::EditSlave, POOLS),
@@ -257,8 +259,6 @@ fn source(command: &SourceCommand) -> Spec<'_> {
 
 fn gate(command: &GateCommand) -> Spec<'_> {
     match command {
-        GateCommand::CreatePool { .. } => dated(Kind::CreatePool, POOLS),
-        GateCommand::EditPool { .. } => dated(Kind::EditPool, POOLS),
         GateCommand::Open { .. } => dated(Kind::OpenGate, POOLS),
         GateCommand::CheckIn(_) => dated(Kind::CheckInAgent, REPORT),
         GateCommand::ForgetAgents { .. } => dated(Kind::ForgetAgents, POOLS),

@@ -38,13 +38,9 @@ pub struct Gates {
     swept_to: SlaveId,
 }
 
-/// A command about gates. New variants go at the end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A command about gates.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GateCommand {
-    /// Creates a pool with a policy.
-    CreatePool { create: CreatePool, owner: Option<Name>, policy: PolicyChange },
-    /// Changes a pool and its policy. If `owner` is absent, the owner is left unchanged.
-    EditPool { edit: EditPool, owner: Option<Option<Name>>, policy: PolicyChange },
     /// Keeps a gate open until a given time, or cancels that.
     Open { pool: Name, until: Option<Moment> },
     /// Records an agent's report about itself.
@@ -104,9 +100,7 @@ impl GateCommand {
     /// Returns the pool or host that the command is about.
     pub(super) const fn object(&self) -> &Name {
         match self {
-            GateCommand::CreatePool { create: CreatePool { pool, .. }, .. }
-            | GateCommand::EditPool { edit: EditPool { pool, .. }, .. }
-            | GateCommand::Open { pool, .. } => pool,
+            GateCommand::Open { pool, .. } => pool,
             GateCommand::CheckIn(CheckIn { host, .. }) | GateCommand::ForgetAgents { host } => host,
         }
     }
@@ -160,17 +154,6 @@ impl Gates {
 
 pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Result<Vec<Event>, Refusal> {
     match command {
-        GateCommand::CreatePool { create, owner, policy } => {
-            let events = pool::owner::assign(state, actor, pool::create(state, create)?, &create.pool, owner.as_ref())?;
-            policy::configure(state, events, &create.pool, *policy)
-        }
-        GateCommand::EditPool { edit, owner, policy } => {
-            let mut events = pool::edit(state, edit)?;
-            if let Some(owner) = owner {
-                events = pool::owner::assign(state, actor, events, &edit.pool, owner.as_ref())?;
-            }
-            policy::configure(state, events, &edit.pool, *policy)
-        }
         GateCommand::Open { pool, until } => policy::open(state, pool, *until),
         GateCommand::CheckIn(check_in) => {
             let mut events = agent::check_in(state, &actor.user, check_in)?;

@@ -76,21 +76,16 @@ pub fn open_until(state: &State, pool: &str) -> Option<Moment> {
     state.gates.openings.get(pool).copied().filter(|until| *until > state.now)
 }
 
-/// Appends an event for a changed policy to the events that create or edit a pool.
-pub(super) fn configure(
-    state: &State,
-    mut events: Vec<Event>,
-    pool: &Name,
-    change: PolicyChange,
-) -> Result<Vec<Event>, Refusal> {
+/// Returns the event that changes a pool's policy, or `None` if it is unchanged.
+pub(in crate::domain) fn configure(state: &State, pool: &Name, change: PolicyChange) -> Result<Option<Event>, Refusal> {
     let before = GatePolicy::of(state, pool);
     let policy = before.with(change);
     policy.check()?;
 
-    if policy != before {
-        events.push(GateEvent::Configured { pool: pool.clone(), policy }.into());
+    if policy == before {
+        return Ok(None);
     }
-    Ok(events)
+    Ok(Some(GateEvent::Configured { pool: pool.clone(), policy }.into()))
 }
 
 pub(super) fn open(state: &State, pool: &Name, until: Option<Moment>) -> Result<Vec<Event>, Refusal> {

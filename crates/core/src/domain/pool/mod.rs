@@ -7,7 +7,9 @@ use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
+use super::account::user::Actor;
 use super::event::{DayUse, Event};
+use super::gate::policy::{self, PolicyChange};
 use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
@@ -106,7 +108,7 @@ pub struct PoolHistory {
 }
 
 /// Creates a pool.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatePool {
     pub pool: Name,
     /// The stack's name, compared case-insensitively.
@@ -114,10 +116,14 @@ pub struct CreatePool {
     pub quota: Quota,
     pub members: Members,
     pub description: Name,
+    /// The user group that owns the pool.
+    pub owner: Option<Name>,
+    /// The settings of the pool's gate that differ from the default.
+    pub policy: Option<PolicyChange>,
 }
 
 /// Edits a pool. Absent fields are left unchanged.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EditPool {
     pub pool: Name,
     pub quota: Option<Quota>,
@@ -125,6 +131,10 @@ pub struct EditPool {
     /// True if `members` is added to the current members, or false if it replaces them.
     pub append: bool,
     pub description: Option<Name>,
+    /// The user group that owns the pool; `Some(None)` removes the owner.
+    pub owner: Option<Option<Name>>,
+    /// Changes to the settings of the pool's gate.
+    pub policy: Option<PolicyChange>,
 }
 
 /// Moves slaves into a pool.
@@ -219,7 +229,7 @@ pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> 
 }
 
 /// Creates a pool in a stack that allows custom pools.
-pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
+pub(super) fn create(state: &State, actor: &Actor, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
     check_new_name(state.rules, "pool", &create.pool)?;
     check_text("description", &create.description, MAX_DESCRIPTION_CHARS)?;
     let stack: Name = create.stack.to_ascii_lowercase().into();
@@ -238,7 +248,8 @@ pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, R
     check_quota(state, &stack, &create.pool, create.quota, None)?;
     let members = entered(state, &create.members)?;
     check_members(state, &stack, &create.pool, &members, &Members::default())?;
-    Ok(vec![Event::PoolCreated {
+
+    let mut events = vec![Event::PoolCreated {
         uid: state.pools.next,
         name: create.pool.clone(),
         stack,
@@ -246,11 +257,19 @@ pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, R
         members,
         description: create.description.clone(),
         fixed: false,
-    }])
+    }];
+
+    if let Some(group) = &create.owner {
+        events.extend(owner::assign(state, actor, &create.pool, Some(group))?);
+    }
+    if let Some(change) = create.policy {
+        events.extend(policy::configure(state, &create.pool, change)?);
+    }
+    Ok(events)
 }
 
 /// Edits a pool: applies all changes of the edit, or none.
-pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal> {
+pub(super) fn edit(state: &State, actor: &Actor, edit: &EditPool) -> Result<Vec<Event>, Refusal> {
     let pool = editable(state, &edit.pool)?;
     let quota = edit.quota.unwrap_or(pool.quota);
     let description = edit.description.clone().unwrap_or_else(|| pool.description.clone());
@@ -269,10 +288,19 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
         Some(wanted) => wanted,
     };
     check_members(state, &pool.stack, &pool.name, &members, &pool.members)?;
-    if quota == pool.quota && description == pool.description && members == pool.members {
-        return Ok(vec![]);
+
+    let mut events = Vec::new();
+    if quota != pool.quota || description != pool.description || members != pool.members {
+        events.push(Event::PoolEdited { name: pool.name.clone(), quota, members, description });
     }
-    Ok(vec![Event::PoolEdited { name: pool.name.clone(), quota, members, description }])
+
+    if let Some(group) = &edit.owner {
+        events.extend(owner::assign(state, actor, &edit.pool, group.as_ref())?);
+    }
+    if let Some(change) = edit.policy {
+        events.extend(policy::configure(state, &edit.pool, change)?);
+    }
+    Ok(events)
 }
 
 /// Returns the stored form of the members in a command.

@@ -23,16 +23,15 @@ pub fn owned_by<'a>(state: &'a State, user: &str) -> impl Iterator<Item = &'a Na
     owners.filter(move |(_, group)| groups.binary_search(group).is_ok()).map(|(pool, _)| pool)
 }
 
-/// Appends an event for a changed owner to the events that create or edit a pool.
+/// Returns the event that changes a pool's owner, or `None` if it is unchanged.
 pub(in crate::domain) fn assign(
     state: &State,
     actor: &Actor,
-    mut events: Vec<Event>,
     pool: &Name,
     owner: Option<&Name>,
-) -> Result<Vec<Event>, Refusal> {
+) -> Result<Option<Event>, Refusal> {
     if state.pools.owners.get(pool) == owner {
-        return Ok(events);
+        return Ok(None);
     }
     if let Some(group) = owner {
         // Owning a pool grants a part of this right.
@@ -41,8 +40,7 @@ pub(in crate::domain) fn assign(
             return Err(Refusal::NoSuchUserGroup { group: shortened(group) });
         }
     }
-    events.push(Event::PoolOwnerSet { pool: pool.clone(), owner: owner.cloned() });
-    Ok(events)
+    Ok(Some(Event::PoolOwnerSet { pool: pool.clone(), owner: owner.cloned() }))
 }
 
 /// Returns the events that leave a group's pools without an owner. A later group of the same name must not inherit them.

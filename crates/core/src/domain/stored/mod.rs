@@ -38,6 +38,8 @@ macro_rules! conversions {
 }
 
 pub(super) mod account;
+pub(super) mod command;
+pub(super) mod conditional;
 mod intent;
 pub(super) mod oidc;
 pub(super) mod seat;

@@ -35,8 +35,16 @@ fn patterns_and_owners_survive_a_checkpoint() {
     );
     let members = Members { all: false, named: Set::unit("web-*".into()) };
     let (pool, stack, description) = ("web".into(), "enterprise".into(), "".into());
-    let create = CreatePool { pool, stack, quota: Quota::Bytes(5), members, description };
-    world.run(world.admin(), Command::CreateOwnedPool { create, owner: "team".into() });
+    let create = CreatePool {
+        pool,
+        stack,
+        quota: Quota::Bytes(5),
+        members,
+        description,
+        owner: Some("team".into()),
+        policy: None,
+    };
+    world.run(world.admin(), Command::CreatePool(create));
     let mut loader = Loader::default();
     encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a valid chunk"));
     let pools = loader.finish().expect("a complete checkpoint").pools;

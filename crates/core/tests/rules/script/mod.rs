@@ -205,6 +205,8 @@ impl Script {
                 quota: quota(&first(args)?)?,
                 members: members(args.take_key("slaves").unwrap_or_default()),
                 description: "".into(),
+                owner: None,
+                policy: None,
             }),
             "edit" => Command::EditPool(EditPool {
                 pool: first(args)?,
@@ -212,6 +214,8 @@ impl Script {
                 members: args.take_key("slaves").map(members),
                 append: args.take_key("append") == Some("true"),
                 description: args.take_key("description").map(Name::from),
+                owner: None,
+                policy: None,
             }),
             "delete" => Command::DeletePool { pool: first(args)? },
             "report" => self.report(args)?,

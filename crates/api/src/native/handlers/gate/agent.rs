@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
 use quartermaster_core::domain::gate::enforcement::GateState;
@@ -32,7 +33,7 @@ pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
     // This keeps oversized requests out of the log.
     check_in.check(call.view().state.rules)?;
 
-    let command = gate::command(call, GateCommand::CheckIn(check_in))?;
+    let command = Command::Gate(GateCommand::CheckIn(check_in));
     call.submit(command, &body).await.map(|_| done())
 }
 
@@ -48,7 +49,7 @@ fn reported_gate(gate: schema::EnforcedGate) -> Result<ReportedGate> {
 pub(in crate::native) async fn forget(call: &mut Call) -> Result {
     call.no_body().await?;
     let host = Name::from(call.path_param(0));
-    let command = gate::command(call, GateCommand::ForgetAgents { host: host.clone() })?;
+    let command = Command::Gate(GateCommand::ForgetAgents { host: host.clone() });
 
     let reply = call.submit(command, b"").await?;
     if reply.outcome.events().is_empty() {

@@ -28,14 +28,14 @@ pub(in crate::native) async fn open(call: &mut Call) -> Result {
         None => state.calendar.ends,
     };
 
-    let command = command(call, GateCommand::Open { pool: call.path_param(0).into(), until: Some(until) })?;
+    let command = Command::Gate(GateCommand::Open { pool: call.path_param(0).into(), until: Some(until) });
     let reply = call.submit(command, &body).await?;
     pool::one(&reply.view.state, call.path_param(0), None, StatusCode::OK)
 }
 
 pub(in crate::native) async fn cancel_opening(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = command(call, GateCommand::Open { pool: call.path_param(0).into(), until: None })?;
+    let command = Command::Gate(GateCommand::Open { pool: call.path_param(0).into(), until: None });
     call.submit(command, b"").await.map(|_| done())
 }
 
@@ -51,11 +51,6 @@ fn end_of_opening(state: &State, text: &str) -> Result<Moment> {
             truncate(text)
         ))),
     }
-}
-
-/// Wraps a command, provided that every node can decode it.
-pub(super) fn command(call: &Call, command: GateCommand) -> Result<Command> {
-    Ok(Command::Gate(Box::new(command)))
 }
 
 /// Returns the change to a policy that a request's fields ask for, if any.

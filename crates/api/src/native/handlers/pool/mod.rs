@@ -81,15 +81,6 @@ fn slaves(names: &[String]) -> Members {
     Members { all: names.iter().any(|name| name == "*"), named: named.collect() }
 }
 
-/// Returns the requested change to a pool's owner. Older rules have no owners, so removing one is a no-op.
-fn owner(call: &Call, owner: Option<Option<String>>) -> Result<Option<Option<Name>>> {
-    match owner {
-        _ if call.view().state.rules.has_pool_owners() => Ok(owner.map(|owner| owner.map(Name::from))),
-        Some(Some(_)) => Err(needs_upgrade("giving a pool an owner").into()),
-        Some(None) | None => Ok(None),
-    }
-}
-
 pub(in crate::native) async fn create(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewPool>().await?;
     let name = request.name.trim();
@@ -99,14 +90,10 @@ pub(in crate::native) async fn create(call: &mut Call) -> Result {
         quota: quota(&request.quota)?,
         members: slaves(&request.slaves),
         description: request.description.into(),
+        owner: request.owner.map(Name::from),
+        policy: gate::change(request.near_at, request.close_at, request.warn_only),
     };
-    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
-    let command = match (owner(call, request.owner.map(Some))?.flatten(), policy) {
-        (owner, Some(policy)) => gate::command(call, GateCommand::CreatePool { create, owner, policy })?,
-        (Some(owner), None) => Command::CreateOwnedPool { create, owner },
-        (None, None) => Command::CreatePool(create),
-    };
-    let reply = call.submit(command, &body).await?;
+    let reply = call.submit(Command::CreatePool(create), &body).await?;
     one(&reply.view.state, name, None, StatusCode::CREATED)
 }
 
@@ -119,14 +106,10 @@ pub(in crate::native) async fn edit(call: &mut Call) -> Result {
         members: request.slaves.as_deref().map(slaves),
         append: request.append_slaves,
         description: request.description.map(Into::into),
+        owner: request.owner.map(|owner| owner.map(Name::from)),
+        policy: gate::change(request.near_at, request.close_at, request.warn_only),
     };
-    let policy = gate::change(request.near_at, request.close_at, request.warn_only);
-    let command = match (owner(call, request.owner)?, policy) {
-        (owner, Some(policy)) => gate::command(call, GateCommand::EditPool { edit, owner, policy })?,
-        (Some(owner), None) => Command::EditOwnedPool { edit, owner },
-        (None, None) => Command::EditPool(edit),
-    };
-    let reply = call.submit(command, &body).await?;
+    let reply = call.submit(Command::EditPool(edit), &body).await?;
     one(&reply.view.state, &name, None, StatusCode::OK)
 }
 
