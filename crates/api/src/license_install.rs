@@ -47,7 +47,7 @@ impl Call {
         text: &str,
         body: &[u8],
     ) -> Result<(Reply, LicenseId), ApiError> {
-        self.submit_license(dialect, text, body, Command::InstallLicense).await
+        self.submit_license(dialect, text, body, |license| Command::InstallLicense { license, replaced: None }).await
     }
 
     /// Like [`Call::install_license`], but submits the command that `command` makes of the verified license.

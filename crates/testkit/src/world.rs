@@ -81,7 +81,8 @@ impl World {
     /// With a stack `enterprise` of this many bytes a day.
     pub fn licensed(bytes: u64) -> World {
         let mut world = World::new();
-        let outcome = world.run(world.admin(), Command::InstallLicense(Box::new(license("main", bytes))));
+        let outcome = world
+            .run(world.admin(), Command::InstallLicense { license: Box::new(license("main", bytes)), replaced: None });
         assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
         world
     }

@@ -43,7 +43,7 @@ impl Estate {
     }
 
     pub(super) fn install(&self, license: License) {
-        self.run(Command::InstallLicense(Box::new(license)));
+        self.run(Command::InstallLicense { license: Box::new(license), replaced: None });
     }
 
     /// Lets time pass until so long after the beginning.

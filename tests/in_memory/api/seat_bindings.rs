@@ -178,7 +178,7 @@ async fn a_type_is_bound_or_licensed_but_not_both() {
     estate.ask(404, "DELETE seats/other/binding", json!({})).await;
     estate.ask(400, "PUT seats/other/binding", json!({"source": "eda", "feature": ""})).await;
     let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
-    let install = Command::InstallLicense(Box::new(seats("same", "sim", 5, 0)));
+    let install = Command::InstallLicense { license: Box::new(seats("same", "sim", 5, 0)), replaced: None };
     let refusal = Refusal::SeatTypeBound { seat_type: "sim".into(), source: "eda".into() };
     assert_eq!(estate.cluster.in_memory.submit(admin, None, install).outcome, Outcome::Refused(refusal));
 

@@ -148,7 +148,7 @@ impl Audited for World {
 fn dispute(bytes: u64) -> World {
     let mut world = World::licensed(100);
     world.upgrade();
-    world.must(Command::InstallLicense(Box::new(seats("seats", "review", 1, 0))));
+    world.must(Command::InstallLicense { license: Box::new(seats("seats", "review", 1, 0)), replaced: None });
     for user in ["the-holder", "the-claimant", "a-bystander"] {
         world.hires(user);
         world.takes(user, None);

@@ -37,7 +37,7 @@ fn bound_seats_are_neither_owned_nor_overused() {
     world.upgrade();
     let binding = Binding { source: "eda".into(), feature: "simulator".into(), spare: 0 };
     world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding, reservations: None }));
-    world.must(Command::InstallLicense(Box::new(seats("own", "licensed-type", 1, 0))));
+    world.must(Command::InstallLicense { license: Box::new(seats("own", "licensed-type", 1, 0)), replaced: None });
     world.hires("ci");
     for _ in 0..2 {
         world.days_pass(1);
@@ -102,7 +102,7 @@ fn licenses_are_listed_for_their_validity_period() {
     let (starts, expires) = (Moment(START + DAY_MS / 4), Moment(START + 9 * DAY_MS / 4));
     for license in [License { starts, expires, ..license("term", 5) }, license("gone", 7)] {
         world.now += 1_000;
-        world.must(Command::InstallLicense(Box::new(license)));
+        world.must(Command::InstallLicense { license: Box::new(license), replaced: None });
     }
     world.days_pass(1);
     world.must(Command::RevokeLicense { license: license("gone", 7).id, series: false });
@@ -136,8 +136,14 @@ fn after_time_was_set_back_no_license_is_owned_twice() {
     let mut world = World::new();
     world.upgrade();
     let renewal = Moment(START + 18 * DAY_MS);
-    world.must(Command::InstallLicense(Box::new(License { expires: renewal, ..license("old", 100) })));
-    world.must(Command::InstallLicense(Box::new(License { starts: renewal, ..license("new", 100) })));
+    world.must(Command::InstallLicense {
+        license: Box::new(License { expires: renewal, ..license("old", 100) }),
+        replaced: None,
+    });
+    world.must(Command::InstallLicense {
+        license: Box::new(License { starts: renewal, ..license("new", 100) }),
+        replaced: None,
+    });
     world.now += 31 * DAY_MS;
     world.pass();
     world.now = START + 1_000;
@@ -154,7 +160,10 @@ fn after_time_was_set_back_no_license_is_owned_twice() {
 fn a_license_within_an_outage_is_listed_for_its_own_days() {
     let mut world = World::new();
     let (starts, expires) = (Moment(START + DAY_MS), Moment(START + 5 * DAY_MS / 2));
-    world.must(Command::InstallLicense(Box::new(License { starts, expires, ..license("short", 5) })));
+    world.must(Command::InstallLicense {
+        license: Box::new(License { starts, expires, ..license("short", 5) }),
+        replaced: None,
+    });
     world.now += 9 * DAY_MS;
     world.pass();
     let listed = [0, 1, 2, 3].map(|nth| {
@@ -200,7 +209,7 @@ fn days_lost_in_a_restore_are_not_reported_as_an_outage() {
 #[test]
 fn user_text_is_escaped_in_reports() {
     let mut world = World::new();
-    world.must(Command::InstallLicense(Box::new(license("=1+1<script>", 5))));
+    world.must(Command::InstallLicense { license: Box::new(license("=1+1<script>", 5)), replaced: None });
     let report = verified(&world, world.everything());
     assert!(report["licenses.csv"].contains(",\"'=1+1<script>\","));
     assert!(report["report.html"].contains("=1+1") && !report["report.html"].contains("<script>"));

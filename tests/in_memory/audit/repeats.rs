@@ -28,7 +28,7 @@ fn retry(world: &mut World, times: usize) {
 fn world() -> World {
     let mut world = World::licensed(100);
     world.upgrade();
-    world.must(Command::InstallLicense(Box::new(seats("seats", "review", 1, 0))));
+    world.must(Command::InstallLicense { license: Box::new(seats("seats", "review", 1, 0)), replaced: None });
     ["holder", "impatient"].into_iter().for_each(|user| world.hires(user));
     world
 }

@@ -68,9 +68,9 @@ fn check_volume(quota: u64, days: &[[u64; 3]]) {
 fn check_seats(steps: &[(u64, usize, bool)]) {
     let (small, extra) = (seats("small", "review", 3, 6), seats("extra", "review", 50, 200));
     let [mut real, mut other] = [(); 2].map(|()| World::new());
-    real.must(Command::InstallLicense(Box::new(extra.clone())));
+    real.must(Command::InstallLicense { license: Box::new(extra.clone()), replaced: None });
     for world in [&mut real, &mut other] {
-        world.must(Command::InstallLicense(Box::new(small.clone())));
+        world.must(Command::InstallLicense { license: Box::new(small.clone()), replaced: None });
         for (nth, (workers, back, is_deleted)) in steps.iter().enumerate() {
             world.hires(&format!("u{nth}"));
             world.takes(&format!("u{nth}"), Some(*workers));

@@ -112,7 +112,7 @@ async fn licenses_of_accounts_shards_and_nodes_cover_their_last_second_too() {
             ..signed(format, &format!("{format:?}"), "gold", BEGIN)
         };
         real.terms.extend((format == Format::Immuta).then(|| accounts.clone()));
-        assert!(pair.accepts("admin", Command::InstallLicense(Box::new(real))));
+        assert!(pair.accepts("admin", Command::InstallLicense { license: Box::new(real), replaced: None }));
     }
     for (at, is_expired) in [(MIDNIGHT - 1, false), (MIDNIGHT, true)] {
         pair.pass(at, false, None).await;

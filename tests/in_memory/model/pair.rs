@@ -125,7 +125,10 @@ impl Pair {
                 holds: None,
             }));
         }
-        assert!(self.accepts("admin", Command::InstallLicense(Box::new(real))), "{license:?}");
+        assert!(
+            self.accepts("admin", Command::InstallLicense { license: Box::new(real), replaced: None }),
+            "{license:?}"
+        );
         self.model.add(license);
     }
 

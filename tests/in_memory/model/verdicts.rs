@@ -73,7 +73,7 @@ impl Run {
             run.world.pass();
             if day == bought && variant != Variant::WithoutLicenses {
                 for license in run.expiring.clone() {
-                    assert!(run.accepts(Command::InstallLicense(Box::new(license))));
+                    assert!(run.accepts(Command::InstallLicense { license: Box::new(license), replaced: None }));
                 }
             }
             if day < DAYS {
@@ -90,7 +90,7 @@ impl Run {
     }
 
     fn set_up(&mut self, permanent: License) {
-        assert!(self.accepts(Command::InstallLicense(Box::new(permanent))));
+        assert!(self.accepts(Command::InstallLicense { license: Box::new(permanent), replaced: None }));
         for user in USERS {
             let roles = Set::unit("seat_holder".into());
             assert!(self.accepts(Command::User(UserCommand::CreateUser {

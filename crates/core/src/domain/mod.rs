@@ -69,8 +69,10 @@ fn decide_command<'a>(
         Command::AdoptRules { rules } => cluster::adopt(state, *rules),
         Command::TrustKey(key) => license::issuer_key::trust(state, key),
         Command::DistrustKey { key } => license::issuer_key::distrust(state, key),
-        Command::InstallLicense(license) => license::install(state, license),
-        Command::InstallInstead { license, replaced } => license::replacement::decide(state, license, replaced),
+        Command::InstallLicense { license, replaced: None } => license::install(state, license),
+        Command::InstallLicense { license, replaced: Some(replaced) } => {
+            license::replacement::decide(state, license, replaced)
+        }
         Command::RemoveLicense { license } => license::remove(state, license),
         Command::GrantBuiltin { grant } => license::grant(state, *grant),
         Command::ActivateGroup { group } => license::stack::activate(state, group),

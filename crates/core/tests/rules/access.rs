@@ -36,8 +36,8 @@ fn site(rules: u32) -> World {
     let changes = Box::new(ChangeSeatRules { lease_ms: year, place_ms: year, ..ChangeSeatRules::default() });
     for command in [
         Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }),
-        Command::InstallLicense(Box::new(seats("second", "mesh", 5, 0))),
-        Command::InstallLicense(Box::new(seats("third", "other", 5, 0))),
+        Command::InstallLicense { license: Box::new(seats("second", "mesh", 5, 0)), replaced: None },
+        Command::InstallLicense { license: Box::new(seats("third", "other", 5, 0)), replaced: None },
         create_user("ci", "seat_holder"),
         trust("ci", &[rule("42")]),
         put_group("eng", "seat_holder"),

@@ -318,7 +318,8 @@ impl Model {
         }
 
         let user = &token.actor.user;
-        let has_powers = self.can(&token.actor, Command::InstallLicense(Box::new(license("probe", 1))));
+        let has_powers =
+            self.can(&token.actor, Command::InstallLicense { license: Box::new(license("probe", 1)), replaced: None });
         let source = token.seat.and_then(|(_, source)| source).map_or(token, |index| &self.tokens[index]);
         let is_source_alive = self.exists(source) && source.expires > self.world.now;
         self.expect(is_source_alive || !has_powers, Violation::OutlivedSource);

@@ -81,7 +81,10 @@ fn the_oldest_days_are_dropped_at_the_row_limit() {
 #[test]
 fn more_expiries_than_fit_into_a_batch_are_each_counted_once() {
     let mut world = world();
-    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 2_000, 0))));
+    world.run(
+        world.admin(),
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 2_000, 0)), replaced: None },
+    );
     let checkout = Command::Seat(SeatCommand::Checkout(Checkout {
         seat_type: None,
         workers: None,
@@ -96,7 +99,7 @@ fn more_expiries_than_fit_into_a_batch_are_each_counted_once() {
     // The day is closed first, and a license that expires uses up part of the batch, so some sessions remain.
     let short = seats("short", "other", 1, 0);
     let short = License { expires: world.ledger.state.now.plus_ms(1), ..short };
-    world.run(world.admin(), Command::InstallLicense(Box::new(short)));
+    world.run(world.admin(), Command::InstallLicense { license: Box::new(short), replaced: None });
     world.now += DAY_MS;
     world.batch(&[]);
     assert!(!world.ledger.state.seats.sessions.is_empty());

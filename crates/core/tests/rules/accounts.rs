@@ -31,9 +31,12 @@ fn full(mut world: World) -> World {
         roles: Set::unit("operator".into()),
         members: Set::unit("cid".into()),
     };
-    for command in
-        [Command::InstallLicense(license), role(&[Right::InstallLicenses]), user("ann", "viewer"), user("bob", "lead")]
-    {
+    for command in [
+        Command::InstallLicense { license, replaced: None },
+        role(&[Right::InstallLicenses]),
+        user("ann", "viewer"),
+        user("bob", "lead"),
+    ] {
         world.run(world.admin(), command);
     }
     let outcome = world.run(world.admin(), user("cid", "admin"));

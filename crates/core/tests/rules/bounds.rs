@@ -185,7 +185,9 @@ fn a_replacement_is_installed_when_the_license_limit_is_reached() {
         License { terms: vec![Term::Issue(order)], ..license(&format!("issue {number}"), 0) }
     };
     let redis = |name: &str| signed(Format::Redis, name, "cluster", START);
-    let mut install = |license: License| world.run(world.admin(), Command::InstallLicense(Box::new(license)));
+    let mut install = |license: License| {
+        world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None })
+    };
     let bare = |number: usize| License { terms: vec![], ..license(&format!("license {number}"), 0) };
     for license in (2..MAX_LICENSES).map(bare).chain([issue(1), redis("first")]) {
         assert!(matches!(install(license), Outcome::Done(_)));

@@ -43,7 +43,7 @@ fn state() -> World {
 /// Seats held, borrowed, reserved and waited for.
 fn seats(world: &mut World) {
     let license = quartermaster_testkit::world::seats("seats", "review", 2, 4);
-    world.run(world.admin(), Command::InstallLicense(Box::new(license)));
+    world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None });
     let changes = ChangeSeatRules { borrow_seats: Some(1), per_user: Some(Some(9)), ..ChangeSeatRules::default() };
     let rules = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
     let reserve =

@@ -214,7 +214,11 @@ fn beyond_two_million_slaves_an_account_adds_ten_thousand_a_day() {
 #[test]
 fn audit_records_are_limited_but_a_seat_can_always_be_returned() {
     let mut world = world(RULES_8);
-    run(&mut world, "admin", Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));
+    run(
+        &mut world,
+        "admin",
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 9, 0)), replaced: None },
+    );
     assert!(is_done(&run(&mut world, "ci", checkout())));
     for (user, most) in [("guest", 16 * MIB), ("idx7", 16 * MIB), ("ci", 256 * MIB), ("fleet", 256 * MIB)] {
         spend(&mut world, user, Spent { audit_bytes: most - 1, ..Spent::default() });
@@ -332,7 +336,11 @@ fn an_unbound_account_leaves_room_for_the_sources_of_bound_ones() {
 fn a_flood_does_not_break_deduplication_for_other_accounts() {
     for (rules, is_remembered) in [(RULES_7, false), (RULES_8, true)] {
         let mut world = world(rules);
-        run(&mut world, "admin", Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));
+        run(
+            &mut world,
+            "admin",
+            Command::InstallLicense { license: Box::new(seats("seats", "review", 9, 0)), replaced: None },
+        );
         let key = |number: u32| Some(IdempotencyKey { key: number.to_string().into(), body: [0; 32] });
         let honest = world.intent(world.user("ci"), key(0), checkout());
         world.batch(std::slice::from_ref(&honest));
@@ -349,7 +357,11 @@ fn a_flood_does_not_break_deduplication_for_other_accounts() {
 #[test]
 fn one_accounts_jobs_leave_room_for_those_of_others() {
     let mut world = world(RULES_8);
-    run(&mut world, "admin", Command::InstallLicense(Box::new(seats("seats", "review", 1_001, 0))));
+    run(
+        &mut world,
+        "admin",
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 1_001, 0)), replaced: None },
+    );
     let job = |session, number: u64| {
         let (key, label) = (format!("{session}-{number}").into(), "".into());
         let job = NewJob { session, key, kind: Kind::Processing, label, bytes: 0, run_ms: 1 };

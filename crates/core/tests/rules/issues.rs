@@ -27,7 +27,7 @@ fn numbered(mut license: License, number: Option<u64>) -> License {
 }
 
 fn install(world: &mut World, license: License) -> Result<u64, Refusal> {
-    match world.run(world.admin(), Command::InstallLicense(Box::new(license))) {
+    match world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None }) {
         Outcome::Refused(refusal) => Err(refusal),
         _ => Ok(world.ledger.state.seats.types["sim"].count),
     }
@@ -80,7 +80,9 @@ fn a_seat_is_borrowed_for_no_longer_than_each_license_allows() {
             grace_ms: 0,
             borrow_ms,
         }));
-        for command in [Command::InstallLicense(Box::new(license)), Command::Seat(checkout(1))] {
+        for command in
+            [Command::InstallLicense { license: Box::new(license), replaced: None }, Command::Seat(checkout(1))]
+        {
             assert!(is_done(&world.run(world.admin(), command)));
         }
         let outcome = world.run(world.admin(), Command::Seat(SeatCommand::Borrow { id: 1, for_ms }));

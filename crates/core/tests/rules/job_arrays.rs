@@ -56,7 +56,9 @@ fn waiting_jobs_get_the_workers_that_a_new_license_adds() {
         let mut license = seats("more", "review", 3, added_workers);
         let [Term::Seats(grant)] = license.terms.as_mut_slice() else { panic!("the license grants seats") };
         grant.can_choose_workers = can_choose_workers;
-        assert!(is_done(&world.run(world.admin(), Command::InstallLicense(Box::new(license)))));
+        assert!(is_done(
+            &world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None })
+        ));
 
         let state = &world.ledger.state;
         let workers: Vec<u64> = state.seats.sessions.values().map(|session| session.workers).collect();
@@ -75,7 +77,7 @@ fn waiting_jobs_are_still_served_after_the_added_workers_are_gone() {
 
     let license = seats("more", "review", 1, 1);
     let remove = Command::RemoveLicense { license: license.id };
-    assert!(is_done(&world.run(world.admin(), Command::InstallLicense(Box::new(license)))));
+    assert!(is_done(&world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None })));
     assert!(is_done(&world.run(world.admin(), remove)));
     assert_eq!(world.ledger.state.seats.queue_entries.len(), 2);
 

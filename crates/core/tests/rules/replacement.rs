@@ -14,7 +14,7 @@ use crate::seat_outages::{checkout, is_done, with_seats};
 
 pub(crate) fn instead_of(names: &[&str], license: License) -> Command {
     let replaced = names.iter().map(|name| sha256(&[name.as_bytes()])).collect();
-    Command::InstallInstead { license: Box::new(license), replaced }
+    Command::InstallLicense { license: Box::new(license), replaced: Some(replaced) }
 }
 
 fn accept(world: &mut World, command: Command) {
@@ -25,7 +25,7 @@ fn accept(world: &mut World, command: Command) {
 }
 
 fn install(world: &mut World, license: License) {
-    accept(world, Command::InstallLicense(Box::new(license)));
+    accept(world, Command::InstallLicense { license: Box::new(license), replaced: None });
 }
 
 fn refusal(world: &mut World, command: Command) -> Refusal {

@@ -19,7 +19,10 @@ const HOUR: u64 = 3_600_000;
 fn world() -> World {
     let mut world = World::licensed(100);
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
-    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 2, 4))));
+    world.run(
+        world.admin(),
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 2, 4)), replaced: None },
+    );
     world
 }
 

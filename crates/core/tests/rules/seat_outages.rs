@@ -23,7 +23,10 @@ const HOUR: u64 = 3_600_000;
 pub(crate) fn with_seats(rules: u32, count: u64) -> World {
     let mut world = World::new();
     world.run(system(), Command::UpgradeRules { rules });
-    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", count, 0))));
+    world.run(
+        world.admin(),
+        Command::InstallLicense { license: Box::new(seats("seats", "review", count, 0)), replaced: None },
+    );
     let (lease_ms, place_ms, borrow_seats) = (Some(LEASE), Some(PLACE), Some(1));
     let changes = Box::new(ChangeSeatRules { lease_ms, place_ms, borrow_seats, ..Default::default() });
     assert!(is_done(&run(&mut world, SeatCommand::SetRules { seat_type: "review".into(), changes })));

@@ -67,7 +67,9 @@ fn a_seat_token_has_its_users_rights_except_management() {
     ] {
         assert_eq!(with_token(NEWEST_RULES, &command), Outcome::Refused(Refusal::NotAllowed { needs }));
     }
-    for command in about(1).into_iter().chain([Command::InstallLicense(Box::new(license("more", 5)))]) {
+    for command in
+        about(1).into_iter().chain([Command::InstallLicense { license: Box::new(license("more", 5)), replaced: None }])
+    {
         assert!(is_done(&with_token(NEWEST_RULES, &command)), "{command:?}");
     }
 }

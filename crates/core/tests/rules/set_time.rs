@@ -24,8 +24,11 @@ fn world() -> World {
     let mut world = World::new();
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
     let month = License { expires: Moment(START + 30 * DAY_MS), ..license("month", 100) };
-    world.run(world.admin(), Command::InstallLicense(Box::new(month)));
-    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 2, 4))));
+    world.run(world.admin(), Command::InstallLicense { license: Box::new(month), replaced: None });
+    world.run(
+        world.admin(),
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 2, 4)), replaced: None },
+    );
     use_bytes(&mut world, 1, 60);
     world
 }

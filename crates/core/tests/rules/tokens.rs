@@ -96,9 +96,10 @@ fn a_restricted_token_keeps_its_other_rights_and_outlasts_a_new_password() {
     let mut world = with_seats(RULES_8, 1);
     let id = add(&mut world, TokenKind::Restricted, 1, DAY_MS);
     assert!(is_done(&world.run(world.admin(), new_password())));
-    for command in
-        [Command::InstallLicense(Box::new(license("more", 5))), Command::User(UserCommand::RevokeToken { id })]
-    {
+    for command in [
+        Command::InstallLicense { license: Box::new(license("more", 5)), replaced: None },
+        Command::User(UserCommand::RevokeToken { id }),
+    ] {
         assert!(is_done(&world.run(actor(id), command.clone())), "{command:?}");
     }
 }

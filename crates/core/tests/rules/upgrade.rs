@@ -172,7 +172,10 @@ fn bytes_of_rules_6_stay_readable_too() {
 #[test]
 fn a_client_has_one_address_before_and_after_the_upgrade() {
     let mut world = World::new();
-    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));
+    world.run(
+        world.admin(),
+        Command::InstallLicense { license: Box::new(seats("seats", "review", 9, 0)), replaced: None },
+    );
     let changes = Box::new(ChangeSeatRules { per_address: Some(Some(2)), ..ChangeSeatRules::default() });
     world.run(world.admin(), Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }));
     let take = |address: &str| {

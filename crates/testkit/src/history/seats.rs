@@ -120,7 +120,8 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
             let (name, roles) = (name.into(), Set::unit("seat_holder".into()));
             Command::User(UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None, source: None })
         });
-        let license = Command::InstallLicense(Box::new(crate::world::seats("begin", "review", 2, 3)));
+        let license =
+            Command::InstallLicense { license: Box::new(crate::world::seats("begin", "review", 2, 3)), replaced: None };
         let changes = ChangeSeatRules { borrow_seats: Some(1), ..ChangeSeatRules::default() };
         let borrowable = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
         let first = users.into_iter().chain([license, Command::Seat(borrowable)]);
@@ -128,7 +129,7 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
         Step { clock: 0, intents: first.collect(), again: false }
     };
     let ending = prop_oneof![
-        license().prop_map(|license| Command::InstallLicense(Box::new(license))),
+        license().prop_map(|license| Command::InstallLicense { license: Box::new(license), replaced: None }),
         (0_u8..4)
             .prop_map(|number| Command::RemoveLicense { license: sha256(&[format!("seats {number}").as_bytes()]) }),
         (0_u64..9).prop_map(|id| Command::User(UserCommand::RevokeToken { id })),

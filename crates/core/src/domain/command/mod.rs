@@ -94,7 +94,11 @@ pub enum Command {
         key: Name,
     },
     /// Installs a license whose signature the accepting node has verified with `license.key`.
-    InstallLicense(Box<License>),
+    InstallLicense {
+        license: Box<License>,
+        /// The licenses to remove in the same record.
+        replaced: Option<Vec<LicenseId>>,
+    },
     /// Removes an installed license.
     RemoveLicense {
         /// The license's content hash.
@@ -187,9 +191,4 @@ pub enum Command {
     Gate(GateCommand),
     /// Corrects the usage of a day. Requires rules version 9 or later.
     AdjustUsage(Box<AdjustUsage>),
-    /// Installs a verified license and removes others in the same record. Requires rules version 9 or later.
-    InstallInstead {
-        license: Box<License>,
-        replaced: Vec<LicenseId>,
-    },
 }

@@ -29,9 +29,7 @@ impl RefusedRequest {
             }
             Command::TrustKey(key) => RefusedRequest::new(&key.label, &[]),
             Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
-            Command::InstallLicense(license) | Command::InstallInstead { license, .. } => {
-                RefusedRequest::new(&license.label, &[])
-            }
+            Command::InstallLicense { license, .. } => RefusedRequest::new(&license.label, &[]),
             Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
             Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
                 RefusedRequest::new(&hex(license), &[])

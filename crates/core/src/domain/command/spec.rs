@@ -91,8 +91,8 @@ impl Command {
 
             Command::TrustKey(_) => dated(Kind::TrustKey, TRUST),
             Command::DistrustKey { .. } => dated(Kind::DistrustKey, TRUST),
-            Command::InstallLicense(license) => installation(Kind::InstallLicense, license),
-            Command::InstallInstead { license, .. } => {
+            Command::InstallLicense { license, replaced: None } => installation(Kind::InstallLicense, license),
+            Command::InstallLicense { license, replaced: Some(_) } => {
                 installation(Kind::ReplaceLicense, license).since(RULES_9, "replacing a license in one step")
             }
             Command::ReplaceLicense(request) => installation(Kind::ReplaceLicense, &request.license),

@@ -109,7 +109,6 @@ conversions! {
         AdoptRules { rules },
         TrustKey(inner),
         DistrustKey { key },
-        InstallLicense(inner),
         RemoveLicense { license },
         GrantBuiltin { grant },
         ActivateGroup { group },
@@ -135,8 +134,7 @@ conversions! {
         Conditional(inner),
         MoveSlaves(inner),
         Source(inner),
-        AdjustUsage(inner),
-        InstallInstead { license, replaced };
+        AdjustUsage(inner);
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]
         <=> [Command::CreatePool(CreatePool { pool, stack, quota, members, description, owner: None, policy: None })];
@@ -160,4 +158,9 @@ conversions! {
         <=> [Command::Gate(GateCommand::CheckIn(check_in))];
     [StoredCommand::Gate(StoredGateCommand::ForgetAgents { host })]
         <=> [Command::Gate(GateCommand::ForgetAgents { host })];
+
+    [StoredCommand::InstallLicense(license)]
+        <=> [Command::InstallLicense { license, replaced: None }];
+    [StoredCommand::InstallInstead { license, replaced }]
+        <=> [Command::InstallLicense { license, replaced: Some(replaced) }];
 }

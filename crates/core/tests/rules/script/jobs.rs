@@ -45,7 +45,7 @@ pub(crate) fn command(now: u64, word: &str, args: &mut ArgumentConsumer<'_>) -> 
             let holds = args.take_key("holds").map(str::parse).transpose()?;
             let mut license = quartermaster_testkit::world::license(&name, 0);
             license.terms = vec![Term::SeatLimits(SeatLimits { seat_type, users, holds })];
-            return Ok(Some(Command::InstallLicense(Box::new(license))));
+            return Ok(Some(Command::InstallLicense { license: Box::new(license), replaced: None }));
         }
         _other => return Ok(None),
     };
@@ -66,7 +66,7 @@ fn accounts(now: u64, args: &mut ArgumentConsumer<'_>) -> Result<Command, Failur
             grant.hard_delete = args.take_key("gone") == Some("true");
         }
     }
-    Ok(Command::InstallLicense(Box::new(license)))
+    Ok(Command::InstallLicense { license: Box::new(license), replaced: None })
 }
 
 /// An event as the scripts show it.
@@ -137,7 +137,7 @@ pub(crate) fn events() -> Vec<Event> {
 
 /// Adds jobs that run, wait and have ended on a seat, and a license for accounts.
 pub(crate) fn add_jobs(world: &mut World) {
-    world.run(world.admin(), Command::InstallLicense(Box::new(people("people", 20))));
+    world.run(world.admin(), Command::InstallLicense { license: Box::new(people("people", 20)), replaced: None });
     let ask = |key: &str, run_ms| {
         let (key, label) = (Name::from(key), Name::default());
         JobCommand::Submit(Box::new(NewJob { session: 2, key, kind: Kind::Processing, label, bytes: 1, run_ms }))

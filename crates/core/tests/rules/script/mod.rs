@@ -183,7 +183,7 @@ impl Script {
     fn command(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Command, Box<dyn Error>> {
         let first = |args: &mut ArgumentConsumer<'_>| args.next_pos().map(Name::from).ok_or("which?");
         Ok(match name {
-            "license" => Command::InstallLicense(Box::new(self.license(args)?)),
+            "license" => Command::InstallLicense { license: Box::new(self.license(args)?), replaced: None },
             "remove" => Command::RemoveLicense { license: sha256(&[first(args)?.as_bytes()]) },
             "replace" => self.replace(args)?,
             "start" => Command::StartGrant(StartGrant {

@@ -78,7 +78,7 @@ fn license(args: &mut ArgumentConsumer<'_>) -> Result<Command, Failure> {
             grant.can_choose_workers = !fixed;
         }
     }
-    Ok(Command::InstallLicense(Box::new(license)))
+    Ok(Command::InstallLicense { license: Box::new(license), replaced: None })
 }
 
 fn take(tokens: &mut u8, args: &mut ArgumentConsumer<'_>) -> Result<SeatCommand, Failure> {

@@ -61,7 +61,7 @@ impl<'a> Clients<'a> {
     pub(super) async fn prepare(&self) -> Result<(), String> {
         let public = vec![7; 32];
         let id = key_id(Algorithm::Ed25519, &public);
-        let license = Command::InstallLicense(Box::new(license(&id)));
+        let license = Command::InstallLicense { license: Box::new(license(&id)), replaced: None };
         let (algorithm, label) = (Algorithm::Ed25519, "issuer".into());
         let key = TrustedKey { id, algorithm, public, label, since: Moment(0), distrusted: None };
         for command in [Command::TrustKey(key), license, usage(EDITED, 1, 0), edit(0)] {

@@ -173,7 +173,10 @@ pub(in crate::native) async fn install(call: &mut Call) -> Result {
     let text = &text::decode(&body).map_err(not_text)?;
     if call.head.dry_run {
         let found = call.read_license(text).await?;
-        return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
+        return match call
+            .submit(Command::InstallLicense { license: Box::new(found.clone()), replaced: None }, b"")
+            .await
+        {
             Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
                 let view = call.view();
                 let starts = Some(found.starts).filter(|starts| *starts > view.state.now);
@@ -200,7 +203,7 @@ pub(in crate::native) async fn replace(call: &mut Call) -> Result {
         replaced.push(from_hex(id).ok_or_else(|| missing("license", id))?);
     }
 
-    let command = move |license: Box<License>| Command::InstallInstead { license, replaced };
+    let command = move |license: Box<License>| Command::InstallLicense { license, replaced: Some(replaced) };
     let (reply, id) = call.submit_license("native", text, &body, command).await?;
     installed_license(&reply, &id)
 }
