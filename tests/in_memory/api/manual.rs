@@ -117,7 +117,8 @@ fn cluster_settings_have_the_ranges_of_the_manual() {
     for (row, least, most, change) in rows {
         assert!(page.contains(row), "docs/configuration.md has no {row}");
         for (number, good) in [(least - 1, false), (least, true), (most, true), (most + 1, false)] {
-            let outcome = world.run(world.admin(), Command::ChangeSettings(change(number)));
+            let outcome =
+                world.run(world.admin(), Command::ChangeSettings { settings: change(number), schedule: None });
             assert_eq!(matches!(outcome, Outcome::Done(_)), good, "{row}: {number}");
         }
     }

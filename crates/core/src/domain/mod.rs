@@ -65,7 +65,9 @@ fn decide_command<'a>(
     let actor = &intent.actor;
     let events = match command {
         Command::InitCluster(init) => cluster::init(state, stamp, init),
-        Command::ChangeSettings(change) => cluster::settings::change(state, change),
+        Command::ChangeSettings { settings, schedule } => {
+            cluster::backup::change(state, settings, schedule.unwrap_or_default())
+        }
         Command::AdoptRules { rules } => cluster::adopt(state, *rules),
         Command::TrustKey(key) => license::issuer_key::trust(state, key),
         Command::DistrustKey { key } => license::issuer_key::distrust(state, key),
@@ -98,7 +100,6 @@ fn decide_command<'a>(
         Command::SetPolicy { policy, choice } => cluster::policy::set(state, *policy, *choice),
         Command::UpgradeRules { rules } => Ok(cluster::upgrade(state, *rules)),
         Command::SetTime(set) => cluster::time::set(state, set),
-        Command::ChangeSchedule { settings, schedule } => cluster::backup::change(state, settings, *schedule),
         Command::Backup(command) => cluster::backup::decide(state, command),
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
         Command::Gate(command) => gate::decide(state, actor, command),

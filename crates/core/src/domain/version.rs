@@ -86,7 +86,7 @@ impl<'a> Object<'a> {
                 | SeatCommand::Bind { seat_type, .. }
                 | SeatCommand::Unbind { seat_type },
             ) => Object::SeatType(seat_type),
-            Command::ChangeSettings(_) | Command::ChangeSchedule { .. } | Command::SetPolicy { .. } => Object::Settings,
+            Command::ChangeSettings { .. } | Command::SetPolicy { .. } => Object::Settings,
             _other => return None,
         })
     }

@@ -33,7 +33,7 @@ fn world() -> World {
     let mut world = World::licensed(100);
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
     let settings = ChangeSettings { retention_days: Some(4), ..ChangeSettings::default() };
-    world.run(world.admin(), Command::ChangeSettings(settings));
+    world.run(world.admin(), Command::ChangeSettings { settings, schedule: None });
     world
 }
 

@@ -108,9 +108,9 @@ fn the_first_id_is_known_after_any_number_of_restores() {
 #[test]
 fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
     let mut world = world();
-    let schedule = |every_ms, keep| Command::ChangeSchedule {
+    let schedule = |every_ms, keep| Command::ChangeSettings {
         settings: ChangeSettings { retention_days: Some(40), ..ChangeSettings::default() },
-        schedule: ChangeSchedule { every_ms, keep },
+        schedule: Some(ChangeSchedule { every_ms, keep }),
     };
     assert!(matches!(world.run(world.admin(), schedule(Some(5), None)), Outcome::Refused(Refusal::OutOfRange { .. })));
     assert_eq!(world.ledger.state.settings.retention_days, 35, "all or nothing");

@@ -143,7 +143,7 @@ fn bytes_of_rules_6_stay_readable_too() {
     let now = Stamp { times_set: 1, ..stamp(START) };
     let set_time = codec::encode(1, &Command::SetTime(SetTime { to: now.at, calendar: now.calendar }));
     let schedule = ChangeSchedule { every_ms: Some(300), keep: None };
-    let change = Command::ChangeSchedule { settings: ChangeSettings::default(), schedule };
+    let change = Command::ChangeSettings { settings: ChangeSettings::default(), schedule: Some(schedule) };
     let today = [
         ("Record", record),
         ("Intent", intent.encode(RULES_6).to_vec()),

@@ -47,8 +47,10 @@ pub(super) async fn apply(
             reason: "initial_retention_bytes".into(),
             ..Origin::default()
         };
-        let command =
-            Command::ChangeSettings(ChangeSettings { retention_bytes: Some(bytes), ..ChangeSettings::default() });
+        let command = Command::ChangeSettings {
+            settings: ChangeSettings { retention_bytes: Some(bytes), ..ChangeSettings::default() },
+            schedule: None,
+        };
         match replica.submit_from(Some(&origin), &actor, None, &command, deadline).await?.outcome {
             Outcome::Refused(refusal) => tracing::error!(?refusal, "cannot set the initial retention"),
             _ => tracing::info!(bytes, "set the initial retention"),

@@ -66,7 +66,7 @@ impl Run {
         let books = Books { adopted: (!is_old).then_some((BEGIN, 0, false)), ..Books::default() };
         let mut run = Run { pair, dice: Dice(seed), books, deleted: BTreeSet::new(), cases: BTreeSet::new() };
         let settings = ChangeSettings { retention_days: Some(RETENTION_DAYS as u32), ..ChangeSettings::default() };
-        assert!(run.pair.accepts("admin", Command::ChangeSettings(settings)));
+        assert!(run.pair.accepts("admin", Command::ChangeSettings { settings, schedule: None }));
         [STACKS[0], SEATS].into_iter().for_each(|stack| buy(&mut run.pair, &mut run.dice, stack, BEGIN));
         run.pair.set_lease(run.dice.pick(&[HOUR / 4, 6 * HOUR, DAY, 2 * DAY]));
         for _ in 0..3 {

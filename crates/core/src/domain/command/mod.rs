@@ -73,14 +73,18 @@ pub struct Intent {
     pub origin: Option<Box<Origin>>,
 }
 
-/// A change to the cluster.
+/// A change to the cluster. [`spec`] describes each command, and `domain::stored` says how it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredCommand", into = "StoredCommand")]
 pub enum Command {
     /// Initializes a cluster with its identity, first node and first administrator. This is the first log entry.
     InitCluster(super::cluster::InitCluster),
     /// Changes cluster settings. Absent fields are left unchanged.
-    ChangeSettings(ChangeSettings),
+    ChangeSettings {
+        settings: ChangeSettings,
+        /// Changes to the schedule of backups.
+        schedule: Option<ChangeSchedule>,
+    },
     /// Adopts a rules version, as release 0.1 did. Later rules versions are adopted with [`Command::UpgradeRules`].
     AdoptRules {
         /// The rules version.
@@ -167,28 +171,20 @@ pub enum Command {
         /// The rules version.
         rules: u32,
     },
-    /// Sets cluster time. Requires rules version 6 or later.
+    /// Sets cluster time.
     SetTime(SetTime),
-    /// Changes settings together with the backup schedule. This and all later variants require at least rules version
-    /// 6.
-    ChangeSchedule {
-        /// The settings that [`Command::ChangeSettings`] can change.
-        settings: ChangeSettings,
-        schedule: ChangeSchedule,
-    },
     /// Records the start or end of a backup.
     Backup(BackupCommand),
     /// Restores the cluster from a backup or a surviving disk, under a new cluster id.
     RestoreCluster(Box<RestoreCluster>),
-    /// Executes a command only if the object that it modifies meets a precondition. This and all later variants require
-    /// at least rules version 7.
+    /// Executes a command only if the object that it modifies meets a precondition.
     Conditional(Box<Conditional>),
     /// Moves slaves into a pool, and removes them from any other pools that list them.
     MoveSlaves(MoveSlaves),
     /// Records data from an external license server, or removes such a server.
     Source(SourceCommand),
-    /// A command about gates or their agents. Requires rules version 9 or later.
+    /// A command about gates or their agents.
     Gate(GateCommand),
-    /// Corrects the usage of a day. Requires rules version 9 or later.
+    /// Corrects the usage of a day.
     AdjustUsage(Box<AdjustUsage>),
 }

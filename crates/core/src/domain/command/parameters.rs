@@ -22,8 +22,7 @@ impl RefusedRequest {
     pub(in crate::domain) fn from_command(command: &Command) -> RefusedRequest {
         match command {
             Command::InitCluster(init) => RefusedRequest::new(&init.name, &[]),
-            Command::ChangeSettings(change) => settings(change, ChangeSchedule::default()),
-            Command::ChangeSchedule { settings: change, schedule } => settings(change, *schedule),
+            Command::ChangeSettings { settings: change, schedule } => settings(change, schedule.unwrap_or_default()),
             Command::AdoptRules { rules } | Command::UpgradeRules { rules } => {
                 RefusedRequest::new("", &[("rules", Some(u64::from(*rules)))])
             }

@@ -77,9 +77,8 @@ impl Command {
         match self {
             Command::InitCluster(_) => undated(Kind::InitCluster, Needs::System),
             Command::RestoreCluster(_) => undated(Kind::RestoreCluster, Needs::System).since(RULES_6, "restoring"),
-            Command::ChangeSettings(_) => undated(Kind::ChangeSettings, CLUSTER),
-            Command::ChangeSchedule { .. } => {
-                undated(Kind::ChangeSettings, CLUSTER).since(RULES_6, "scheduling backups")
+            Command::ChangeSettings { schedule, .. } => {
+                undated(Kind::ChangeSettings, CLUSTER).since_if(schedule.is_some(), RULES_6, "scheduling backups")
             }
             Command::SetPolicy { .. } => undated(Kind::SetPolicy, CLUSTER),
             Command::AdoptRules { .. } => undated(Kind::AdoptRules, CLUSTER),

@@ -105,7 +105,6 @@ conversions! {
     StoredCommand <=> Command;
     same:
         InitCluster(inner),
-        ChangeSettings(inner),
         AdoptRules { rules },
         TrustKey(inner),
         DistrustKey { key },
@@ -128,7 +127,6 @@ conversions! {
         RevokeLicense { license, series },
         UpgradeRules { rules },
         SetTime(inner),
-        ChangeSchedule { settings, schedule },
         Backup(inner),
         RestoreCluster(inner),
         Conditional(inner),
@@ -163,4 +161,9 @@ conversions! {
         <=> [Command::InstallLicense { license, replaced: None }];
     [StoredCommand::InstallInstead { license, replaced }]
         <=> [Command::InstallLicense { license, replaced: Some(replaced) }];
+
+    [StoredCommand::ChangeSettings(settings)]
+        <=> [Command::ChangeSettings { settings, schedule: None }];
+    [StoredCommand::ChangeSchedule { settings, schedule }]
+        <=> [Command::ChangeSettings { settings, schedule: Some(schedule) }];
 }

@@ -226,11 +226,14 @@ impl Script {
                 choice: Choice::named(&first(args)?).ok_or("no such choice")?,
             },
             "upgrade" => Command::UpgradeRules { rules: NEWEST_RULES },
-            "settings" => Command::ChangeSettings(ChangeSettings {
-                squash_threshold: args.take_key("squash").map(str::parse).transpose()?,
-                retention_days: args.take_key("days").map(str::parse).transpose()?,
-                ..ChangeSettings::default()
-            }),
+            "settings" => Command::ChangeSettings {
+                settings: ChangeSettings {
+                    squash_threshold: args.take_key("squash").map(str::parse).transpose()?,
+                    retention_days: args.take_key("days").map(str::parse).transpose()?,
+                    ..ChangeSettings::default()
+                },
+                schedule: None,
+            },
             _other => match seats::command(&mut self.tokens, name, args)? {
                 Some(command) => command,
                 None => match jobs::command(self.world.now, name, args)? {

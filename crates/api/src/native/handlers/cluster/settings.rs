@@ -48,11 +48,8 @@ pub(in crate::native) async fn change(call: &mut Call) -> Result {
     let moves = !call.view().state.rules.defers_zone_changes()
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
     let (settings, schedule) = domain_changes(&request);
-    let command = if schedule == ChangeSchedule::default() {
-        Command::ChangeSettings(settings)
-    } else {
-        Command::ChangeSchedule { settings, schedule }
-    };
+    let schedule = if schedule == ChangeSchedule::default() { None } else { Some(schedule) };
+    let command = Command::ChangeSettings { settings, schedule };
     let mut view = call.submit(command, &body).await?.view;
     // The leader moves the current day's end right after. It stays where both zones have the same midnight.
     let end = Instant::now() + DAY_MOVE_TIMEOUT;
