@@ -41,7 +41,7 @@ MUTANTS = [
     ),
     Mutant(
         "remembered report ids are not in the checkpoint",
-        "crates/core/src/domain/engine/checkpoint.rs",
+        "crates/core/src/domain/stored/checkpoint.rs",
         "chunked(state.report_ids.by_time().iter(),",
         "chunked(state.report_ids.by_time().iter().take(0),",
         [PURE],
@@ -259,14 +259,14 @@ MUTANTS = [
     ),
     Mutant(
         "remembered idempotency keys are not in the checkpoint",
-        "crates/core/src/domain/engine/checkpoint.rs",
+        "crates/core/src/domain/stored/checkpoint.rs",
         "chunked(state.replies.keys.iter(),",
         "chunked(state.replies.keys.iter().take(0),",
         [PURE],
     ),
     Mutant(
         "tokens are not in the checkpoint",
-        "crates/core/src/domain/engine/checkpoint.rs",
+        "crates/core/src/domain/stored/checkpoint.rs",
         "chunked(state.accounts.tokens.by_id().values(),",
         "chunked(state.accounts.tokens.by_id().values().take(0),",
         [PURE],

@@ -3,8 +3,8 @@
 //!
 //! This crate does not depend on the server. Its public modules are for the `admin` crate, which does; see [`server`].
 
-pub(super) mod account;
-pub(super) mod accounting;
+pub(crate) mod account;
+pub(crate) mod accounting;
 mod agent;
 mod as_of;
 mod bench;
@@ -14,10 +14,10 @@ mod connect;
 mod contexts;
 mod csv;
 pub mod download;
-pub(super) mod dry_run;
+pub(crate) mod dry_run;
 mod exit;
 pub mod files;
-pub(super) mod gate;
+pub(crate) mod gate;
 pub mod help;
 mod hint;
 mod journal;

@@ -8,11 +8,11 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::encode_chunks;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::demand;
 use quartermaster_core::projection::statement::{self, Period, split};
 use quartermaster_testkit::world::{DAY_MS, START, World, stamp, system};

@@ -10,7 +10,7 @@ use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::engine::ledger::{Applied, Ledger, encode_batch, open_batch};
+use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
 use quartermaster_core::domain::engine::record::{Outcome, Stored};
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::term::LevelLimit;
@@ -19,6 +19,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
+use quartermaster_core::domain::stored::batch::{encode_batch, open_batch};
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
 

@@ -2,9 +2,9 @@
 
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 

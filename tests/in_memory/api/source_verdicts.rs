@@ -1,7 +1,7 @@
 //! Tests for what is concluded about sources: verdicts, shared licenses, and one attention item per cause.
 
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::system;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Tests for sources: the history of readings, and attention items.
 
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};

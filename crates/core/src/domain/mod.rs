@@ -1,4 +1,6 @@
 //! The rules of the license master. `decide` turns an intent into events or a refusal, and `evolve` applies the events.
+//! The [`engine`] calls them, [`command`] describes what can be requested, and [`stored`] has the layouts on disk. The
+//! other directories each hold one subject.
 //!
 //! The rules are deterministic: no clock, randomness, I/O, async, floats, hash-map order or vendor terms. The same log
 //! gives the same state on every node, even when it is replayed years later.

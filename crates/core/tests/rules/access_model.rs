@@ -14,13 +14,13 @@ use quartermaster_core::domain::account::oidc::OidcCommand;
 use quartermaster_core::domain::account::right::has_right;
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::state::{RULES_8, RULES_9, State};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::{DAY_MS, World, license, system};
 
 use crate::access::{job_with, put_group};

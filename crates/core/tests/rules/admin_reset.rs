@@ -3,11 +3,11 @@
 use quartermaster_core::domain::account::user::{Actor, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::account::{locked_until, right};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{World, system};
 

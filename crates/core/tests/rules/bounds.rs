@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
@@ -14,6 +13,7 @@ use quartermaster_core::domain::license::{Format, License, MAX_LICENSES, Term};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, signed, stamp};
 
 /// A world of `slaves` slaves that all reported today, with `pools` sized pools and the automatic one, all over quota.

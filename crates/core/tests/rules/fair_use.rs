@@ -6,7 +6,6 @@ use quartermaster_core::codec;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::command::{Class, Command, CommandKind, IdempotencyKey};
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
@@ -19,6 +18,7 @@ use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 

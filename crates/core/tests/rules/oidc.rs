@@ -9,12 +9,12 @@ use quartermaster_core::domain::account::oidc::{
 use quartermaster_core::domain::account::right::has_right;
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, Token, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{DAY_MS, World, system};
 

@@ -6,11 +6,11 @@ use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, Ticke
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 

@@ -2,13 +2,13 @@
 
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, seats, stamp, system};

@@ -4,8 +4,7 @@ use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
-use quartermaster_core::domain::engine::ledger::{Ledger, encode_batch};
+use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{License, LicenseStatus};
 use quartermaster_core::domain::name::Name;
@@ -13,6 +12,8 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::batch::encode_batch;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment, Stamp};
 use quartermaster_testkit::world::{DAY_MS, START, World, decode_batch, license, report, seats, stamp, system};
 

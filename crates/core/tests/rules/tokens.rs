@@ -7,11 +7,11 @@ use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, Us
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, stamp, system};
 

@@ -7,8 +7,6 @@ use quartermaster_core::domain::cluster::backup::{BackupCommand, ChangeSchedule}
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command, Intent, IntentId};
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
-use quartermaster_core::domain::engine::ledger::encode_batch;
 use quartermaster_core::domain::engine::origin::{Details, Origin, RefusedRequest};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
@@ -16,6 +14,8 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES, RULES_6};
+use quartermaster_core::domain::stored::batch::encode_batch;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_testkit::world::{START, World, decode_batch, report, restore, seats, stamp, system};
 

@@ -143,7 +143,7 @@ impl Machine {
 
     fn apply_batch(&mut self, batch: &Batch, at: LogIdOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
         unpublished.log_bytes += batch.0.len() as u64;
-        let opened = ledger::open_batch(&batch.0).map_err(EntryError::Malformed);
+        let opened = quartermaster_core::domain::stored::batch::open_batch(&batch.0).map_err(EntryError::Malformed);
         let decided = opened.and_then(|(stamp, intents)| self.apply_intents(&stamp, intents, unpublished));
         decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", at.index)))?;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
-use quartermaster_core::domain::engine::ledger::open_batch;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::batch::open_batch;
 
 use super::shared::Dirs;
 use super::start::StartError;

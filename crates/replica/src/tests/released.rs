@@ -6,10 +6,10 @@ use std::path::Path;
 
 use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
-use quartermaster_core::domain::engine::ledger::open_batch;
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, Stored};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9};
+use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_testkit::Command;
 
 use crate::apply::journal::stored;

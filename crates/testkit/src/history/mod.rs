@@ -11,7 +11,6 @@ use quartermaster_core::domain::cluster::node::{CreateTicket, JoinNode, NodeAddr
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::engine::checkpoint::encode_chunks;
 use quartermaster_core::domain::license::in_force::{ReplaceLicense, StartGrant};
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
@@ -19,6 +18,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
+use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::domain::time::{Moment, NEVER};
 
 use crate::invariants;

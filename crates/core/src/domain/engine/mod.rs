@@ -1,9 +1,11 @@
-//! The event-sourcing engine.
+//! The event-sourcing engine, which turns log entries into records and records into state.
+//!
+//! Start with [`ledger::Ledger::apply`]. `docs/engine.md` states the contract between the engine and the rules.
 
-pub mod checkpoint;
 pub mod deadline;
 pub mod deduplication;
 pub mod ledger;
+mod observe;
 pub mod origin;
 pub mod record;
 pub mod replies;

@@ -38,6 +38,8 @@ macro_rules! conversions {
 }
 
 pub(super) mod account;
+pub mod batch;
+pub mod checkpoint;
 pub(super) mod command;
 pub(super) mod conditional;
 mod intent;

@@ -4,11 +4,11 @@ use proptest::collection::btree_set;
 use proptest::prelude::*;
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::slave::pattern::Patterns;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::World;
 
 proptest! {

@@ -7,8 +7,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger::known_rules;
-use super::replies::{KeyReply, Replies};
 use crate::codec::sha256::{Hash, Hasher};
 use crate::codec::{self, Malformed};
 use crate::domain::account::license::AccountLicense;
@@ -22,6 +20,8 @@ use crate::domain::cluster::backup::Backups;
 use crate::domain::cluster::policy::{Choice, Policy};
 use crate::domain::cluster::restore::Ancestor;
 use crate::domain::command::IntentId;
+use crate::domain::engine::ledger::known_rules;
+use crate::domain::engine::replies::{KeyReply, Replies};
 use crate::domain::job::Job;
 use crate::domain::job::limits::SeatLimits;
 use crate::domain::job::state::Jobs;
