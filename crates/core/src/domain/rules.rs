@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -180,5 +180,13 @@ predicates! {
         gives_workers_to_waiting_clients,
         /// The usage of a day can be adjusted.
         has_adjustments,
+    }
+    RULES_10 {
+        /// The version of a seat type covers the reservations of its binding, and that of a user the marks of trust rules.
+        versions_all_fields,
+        /// A refused request keeps its numbers even if it has a gate policy or names a server's reservations.
+        records_all_parameters,
+        /// Each refusal that concerns OpenID Connect is counted apart from the others.
+        tells_nested_refusals_apart,
     }
 }

@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::account::oidc::OidcCommand;
 use super::account::user::UserCommand;
-use super::command::{Command, CommandKind};
+use super::command::Command;
 use super::name::{Name, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
 use super::seat::SeatCommand;
+use super::seat::binding::usable_reservations;
 use super::slave::Slave;
 use super::slave::spelling::known_as;
 use super::state::State;
@@ -112,7 +113,8 @@ impl<'a> Object<'a> {
                 let fields = (user.created, &user.roles, user.disabled, &user.slave);
                 let version =
                     accounts.sources.get(name).map_or_else(|| hash(&fields), |source| hash(&(fields, source)));
-                accounts.oidc.trust.get(name).map_or(version, |rules| hash(&(version, rules)))
+                let version = accounts.oidc.trust.get(name).map_or(version, |rules| hash(&(version, rules)));
+                with_list(state, version, &Vec::from_iter(accounts.oidc.intended_of(name)))
             }
             Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
             Object::UserGroup(name) => {
@@ -126,7 +128,8 @@ impl<'a> Object<'a> {
                 let rules = state.seats.rules_of(seat_type);
                 let fields = (&*rules, reserved);
                 let bound = state.seats.bindings.types.get(name);
-                bound.map_or_else(|| hash(&fields), |bound| hash(&(&fields, &bound.binding)))
+                let version = bound.map_or_else(|| hash(&fields), |bound| hash(&(&fields, &bound.binding)));
+                with_list(state, version, usable_reservations(state, name))
             }
             Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
         })
@@ -153,6 +156,14 @@ impl Slave {
     pub fn version(&self, state: &State) -> Option<Version> {
         state.rules.has_etags().then(|| hash(&self.label))
     }
+}
+
+/// Adds a list to a version. An object without the list keeps its version when the cluster is upgraded.
+fn with_list(state: &State, version: Version, list: &[impl Serialize]) -> Version {
+    if list.is_empty() || !state.rules.versions_all_fields() {
+        return version;
+    }
+    hash(&(version, list))
 }
 
 fn hash(fields: &impl Serialize) -> Version {

@@ -457,7 +457,11 @@ pub(crate) fn golden_lines(file: &str, today: &[(&str, Vec<u8>)]) -> Vec<(String
         if lines.iter().any(|(known, old)| known == name && old == bytes) {
             continue;
         }
-        assert!(std::env::var_os("UPDATE").is_some(), "{file} has no such {name}: {}", hex(bytes));
+        assert!(
+            std::env::var_os("UPDATE").is_some(),
+            "tests/golden/{file} lacks this {name}; if it is new, add it with UPDATE=1: {}",
+            hex(bytes)
+        );
         lines.push(((*name).to_owned(), bytes.clone()));
     }
     if std::env::var_os("UPDATE").is_some() {

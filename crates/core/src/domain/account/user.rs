@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::oidc::OidcCommand;
 use crate::codec::sha256::Hash;
-use crate::domain::command::CommandKind;
 use crate::domain::name::{Name, Set, SlaveId};
 use crate::domain::stored::account::StoredUserCommand;
 use crate::domain::time::Moment;

@@ -1,4 +1,4 @@
-//! Lets requests from newer clients work on a cluster that has not finished its upgrade.
+//! How commands differ under older rules.
 
 use super::Command;
 use crate::domain::account::oidc::OidcCommand;
@@ -27,5 +27,17 @@ impl Command {
             Command::EditPool(edit) if edit.owner == Some(None) && !rules.has_pool_owners() => edit.owner = None,
             _other => {}
         }
+    }
+}
+
+/// Returns true if rules version 9 records none of this command's numbers when it refuses the command.
+#[expect(clippy::wildcard_enum_match_arm, reason = "those rules can gain no further commands")]
+pub(super) fn loses_numbers(command: &Command) -> bool {
+    match command {
+        Command::CreatePool(create) => create.policy.is_some(),
+        Command::EditPool(edit) => edit.policy.is_some(),
+        Command::Seat(SeatCommand::Bind { reservations, .. }) => reservations.is_some(),
+        Command::Conditional(conditional) => loses_numbers(&conditional.command),
+        _other => false,
     }
 }

@@ -1,7 +1,7 @@
 //! The parameters of a command that its audit record keeps if it is refused. They are hashed, so a change needs a new
 //! rules version.
 
-use super::Command;
+use super::{Command, legacy};
 use crate::domain::account::oidc::OidcCommand;
 use crate::domain::account::user::UserCommand;
 use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
@@ -11,6 +11,7 @@ use crate::domain::engine::origin::RefusedRequest;
 use crate::domain::job::JobCommand;
 use crate::domain::name::{hex, shortened};
 use crate::domain::pool::Quota;
+use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 
 impl RefusedRequest {
@@ -19,7 +20,15 @@ impl RefusedRequest {
         RefusedRequest { object: shortened(object), numbers: numbers.collect() }
     }
 
-    pub(in crate::domain) fn from_command(command: &Command) -> RefusedRequest {
+    pub(in crate::domain) fn of(rules: u32, command: &Command) -> RefusedRequest {
+        let mut request = RefusedRequest::from_command(command);
+        if !rules.records_all_parameters() && legacy::loses_numbers(command) {
+            request.numbers.clear();
+        }
+        request
+    }
+
+    fn from_command(command: &Command) -> RefusedRequest {
         match command {
             Command::InitCluster(init) => RefusedRequest::new(&init.name, &[]),
             Command::ChangeSettings { settings: change, schedule } => settings(change, schedule.unwrap_or_default()),
@@ -37,8 +46,6 @@ impl RefusedRequest {
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
-            Command::CreatePool(create) if create.policy.is_some() => RefusedRequest::new(&create.pool, &[]),
-            Command::EditPool(edit) if edit.policy.is_some() => RefusedRequest::new(&edit.pool, &[]),
             Command::CreatePool(create) => RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))]),
             Command::EditPool(edit) => RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))]),
             Command::MoveSlaves(request) => {
@@ -138,10 +145,10 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
             RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
         }
         SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
-        SeatCommand::Bind { seat_type, binding, reservations: None } => {
+        SeatCommand::Bind { seat_type, binding, .. } => {
             RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))])
         }
-        SeatCommand::Bind { seat_type, .. } | SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
+        SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
         SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
             seat_type,
             &[

@@ -62,7 +62,7 @@ impl Details {
         if !rules.has_record_details() || intent.command.kind().class() != Class::Audit {
             return None;
         }
-        let asked = matches!(outcome, Outcome::Refused(_)).then(|| RefusedRequest::from_command(&intent.command));
+        let asked = matches!(outcome, Outcome::Refused(_)).then(|| RefusedRequest::of(rules, &intent.command));
         Some(Box::new(Details { origin: origin.clone(), refused_request: asked }))
     }
 }

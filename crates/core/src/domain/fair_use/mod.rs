@@ -5,6 +5,7 @@
 //! license day, and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps
 //! repeated requests out of the audit chain.
 
+mod legacy;
 pub mod repeats;
 pub mod reports;
 

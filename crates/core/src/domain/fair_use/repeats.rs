@@ -6,6 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::legacy;
 use crate::codec;
 use crate::codec::blake3::blake3;
 use crate::domain::account::scope::is_scoped;
@@ -44,20 +45,26 @@ pub struct RefusalCount {
     pub count: u64,
 }
 
-/// The key by which refusals are counted together: account, command, variant and seat type.
-pub(super) type RefusalKey = (Name, CommandKind, u32, Name);
+/// The key by which refusals are counted together: account, command, variant, seat type and nested variant.
+pub(super) type RefusalKey = (Name, CommandKind, u32, Name, Option<u32>);
 
 impl RefusalCount {
     pub(super) fn key(&self) -> RefusalKey {
         let seat_type = refused_type(&self.refusal).cloned().unwrap_or_default();
-        (self.user.clone(), self.kind, variant(&self.refusal), seat_type)
+        (self.user.clone(), self.kind, variant(&self.refusal), seat_type, nested_variant(&self.refusal))
     }
 }
 
 /// Returns the number under which a refusal's variant is stored.
-fn variant(refusal: &Refusal) -> u32 {
+fn variant(refusal: &impl Serialize) -> u32 {
     let bytes = codec::encode(RECORD_FORMAT, refusal);
     codec::decode_front(RECORD_FORMAT, &bytes).map_or(u32::MAX, |(variant, _)| variant)
+}
+
+/// Returns the variant of the inner refusal, if a refusal only wraps another.
+fn nested_variant(refusal: &Refusal) -> Option<u32> {
+    let Refusal::Oidc(inner) = refusal else { return None };
+    Some(variant(inner))
 }
 
 /// The fields that make two records of one command similar. Its hash is stored, so new variants go at the end.
@@ -73,6 +80,11 @@ enum Likeness<'a> {
     /// All nonexistent user names count as one, because anybody can invent more.
     LockedOut(Option<&'a Name>),
     Described(&'a Name),
+    NestedRefusal {
+        variant: u32,
+        nested: u32,
+        object: Option<&'a Name>,
+    },
 }
 
 impl<'a> Likeness<'a> {
@@ -82,6 +94,11 @@ impl<'a> Likeness<'a> {
             Outcome::Refused(refusal) => {
                 let asked = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
                 let object = asked.map(|asked| &asked.object);
+                if state.rules.tells_nested_refusals_apart()
+                    && let Some(nested) = nested_variant(refusal)
+                {
+                    return Some(Likeness::NestedRefusal { variant: variant(refusal), nested, object });
+                }
                 Some(Likeness::Refused { variant: variant(refusal), seat_type: refused_type(refusal), object })
             }
             Outcome::Repeated { .. } => Some(Likeness::Repeated),
@@ -128,7 +145,12 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64) {
     if record.is_demoted {
         if let Outcome::Refused(refusal) = &record.outcome {
             let first = RefusalCount { user: user.clone(), kind: record.kind, refusal: refusal.clone(), count: 0 };
-            state.fair_use.unlisted.entry(first.key()).or_insert(first).count += 1;
+            let key = if state.rules.tells_nested_refusals_apart() {
+                first.key()
+            } else {
+                legacy::shared_key(state, first.key())
+            };
+            state.fair_use.unlisted.entry(key).or_insert(first).count += 1;
         }
     } else if let Some(likeness) = Likeness::of(state, record) {
         *state.fair_use.repeats.entry(likeness.key(record)).or_default() += 1;

@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 use agent::{Agent, AgentKey, Agents, CheckIn};
 use enforcement::{Enforced, Enforcement, GateState, Recorded};
-use policy::{GatePolicy, PolicyChange};
+use policy::GatePolicy;
 use serde::{Deserialize, Serialize};
 
 use super::account::user::Actor;
 use super::command::CommandKind;
 use super::event::Event;
 use super::name::{Map, Name, SlaveId};
-use super::pool::{self, CreatePool, EditPool, PoolUid};
+use super::pool::PoolUid;
 use super::refusal::Refusal;
 use super::slave::transient;
 use super::state::State;

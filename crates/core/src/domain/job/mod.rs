@@ -12,7 +12,6 @@ pub(super) use apply::{evolve, put, sessions_gone, time_back};
 use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, Credential};
-use super::command::CommandKind;
 use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;

@@ -29,11 +29,10 @@ pub(super) use queue::grants;
 use rules::{ChangeSeatRules, Principal};
 use serde::{Deserialize, Serialize};
 
-use super::command::{CommandKind, Intent};
+use super::command::Intent;
 use super::event::Event;
 use super::name::{Name, Set};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, Stamp};
 use crate::codec::sha256::Hash;

@@ -16,7 +16,6 @@ use verdict::Verdict;
 
 use super::account::scope::{is_scoped, own_source};
 use super::account::user::{Actor, Right};
-use super::command::CommandKind;
 use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;

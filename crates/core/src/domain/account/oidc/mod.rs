@@ -15,7 +15,7 @@ use super::right::check_within_own;
 use super::user::{Right, TokenKind};
 use super::{check_roles, derived, user_group};
 use crate::codec::blake3::blake3;
-use crate::domain::command::{CommandKind, Intent};
+use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
