@@ -23,7 +23,7 @@ const MANUAL: Manual = Manual {
         "agent.md" "api.md" "architecture.md" "audit.md" "budgets.md" "cli.md" "concepts.md"
         "configuration.md" "console.md" "containers.md" "design.md" "development.md"
         "dialects/elastic.md" "dialects/immuta.md" "dialects/nuix.md" "dialects/redis.md" "dialects/splunk.md"
-        "flexnet.md" "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
+        "engine.md" "flexnet.md" "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
         "kubernetes.md" "licensing.md" "monitoring.md" "oidc.md" "operations.md" "performance.md"
         "reporting.md" "routes.md" "seats.md" "security.md" "sizing.md" "sources.md"
         "statements.md" "tour.md" "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"

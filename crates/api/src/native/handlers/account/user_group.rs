@@ -47,12 +47,7 @@ pub(in crate::native) fn list_rights(_call: &Call) -> Result {
     Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
 }
 
-pub(in crate::native) fn group(
-    state: &State,
-    name: &str,
-    group: &UserGroup,
-    whole: bool,
-) -> schema::UserGroup {
+pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
     schema::UserGroup {
         name: name.to_owned(),
         roles: name_list(&group.roles),

@@ -52,11 +52,7 @@ pub(in crate::native) fn day_of(date: Date) -> Day {
 }
 
 /// Returns the states of a period's days up to today.
-pub(in crate::native) fn states(
-    state: &State,
-    period: Period,
-    state_of: impl Fn(Day) -> DayState,
-) -> Vec<DayRange> {
+pub(in crate::native) fn states(state: &State, period: Period, state_of: impl Fn(Day) -> DayState) -> Vec<DayRange> {
     let days: Vec<_> =
         (period.from.0..=period.to.min(state.calendar.today).0).map(|day| (Day(day), state_of(Day(day)))).collect();
     let range = |days: &[(Day, DayState)]| DayRange {
