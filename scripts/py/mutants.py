@@ -390,8 +390,8 @@ MUTANTS = [
     Mutant(
         "whoever asks for a read counts as a follower",
         "crates/replica/src/read/leadership.rs",
-        "(follows == claim.id)",
-        "(follows.term > 0)",
+        "&& follows == claim.id",
+        "&& follows.term > 0",
         [["--lib", "tests::cluster::"]],
     ),
     Mutant(

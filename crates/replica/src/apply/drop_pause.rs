@@ -27,7 +27,8 @@ impl DropPause {
     pub(super) fn is_active(&self, free: u64) -> bool {
         let Ok(text) = fs::read_to_string(&self.0) else { return false };
         if let Some((began, target)) = text.split_once(' ')
-            && let (Ok(began), Ok(target)) = (began.parse(), target.parse::<u64>())
+            && let Ok(began) = began.parse()
+            && let Ok(target) = target.parse::<u64>()
         {
             return free <= target && wall().0.abs_diff(began) < PAUSE_MS;
         }

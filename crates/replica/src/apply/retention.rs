@@ -82,9 +82,13 @@ pub(super) fn drop_upto(
     if db.newest_checkpoint()?.is_none_or(|checkpoint| checkpoint.seq() < upto) {
         return Ok(false);
     }
+
     let end = upto.to_be_bytes();
     let mut meta = vec![(DROPPED_KEY, &end[..])];
-    meta.extend((cause == Cause::NoRoom).then_some((DROPPED_FOR_ROOM_KEY, &end[..])));
+    if cause == Cause::NoRoom {
+        meta.push((DROPPED_FOR_ROOM_KEY, &end[..]));
+    }
+
     // Start at 0, so that a table shared with an earlier day is deleted too.
     db.drop_range(Retention::Bulk, 0, upto, &meta)?;
     kept_checkpoints::thin_out(db, &position.days, settings)?;
@@ -117,8 +121,11 @@ fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes
     // Check the number of days as well as their dates, so that a clock set too far ahead cannot expire recent records.
     let surplus = kept().count().saturating_sub(settings.retention_days as usize);
     let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
-    let too_many = kept().map(|(_, end)| *end).min().filter(|_| bytes > settings.retention_bytes);
-    too_old.or(too_many)
+    if too_old.is_some() {
+        return too_old;
+    }
+
+    if bytes > settings.retention_bytes { kept().map(|(_, end)| *end).min() } else { None }
 }
 
 /// If days within the retention period have been dropped, returns the number of closed days that remain.
@@ -165,7 +172,8 @@ mod tests {
     fn dropping_a_day_requires_a_later_checkpoint() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let db = StateDb::create(&dir.path().join("state")).expect("a database");
-        let (position, settings) = (position(), Settings { retention_days: 5, ..Settings::default() });
+        let position = position();
+        let settings = Settings { retention_days: 5, ..Settings::default() };
         assert_eq!(sweep_db(&db, &position, &settings, Day(20)), Ok(true));
         assert_eq!(sweep_db(&db, &position, &settings, Day(10)), Ok(false));
         assert_eq!(dropped(&db), Ok(0));

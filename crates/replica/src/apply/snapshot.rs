@@ -110,7 +110,10 @@ async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
 /// Fails on an I/O error.
 pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
-    let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
+    let mut current = {
+        let current = lock(&shared.snapshots.current);
+        if shared.snapshots.index() >= purged { current.clone() } else { None }
+    };
     if !shared.peers.snapshot_errors().is_empty() {
         // The peer may have rejected the last snapshot because it was damaged, or because it contained tables that have
         // since been merged.
@@ -122,6 +125,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
         None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
         None => build(shared).await?,
     };
+
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
     let meta = current.1.clone();
     let mut files = SnapshotFiles::temporary(dir);

@@ -45,7 +45,8 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
             Err(Err(_cancelled)) => continue,
         };
         watch = next;
-        if let (Err(error), true) = (done, is_due) {
+
+        if is_due && let Err(error) = done {
             tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");
         }
     }

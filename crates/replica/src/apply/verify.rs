@@ -291,7 +291,8 @@ mod tests {
     fn any_flipped_bit_is_found() {
         for (at, stored) in journal().iter().enumerate() {
             for bit in 0..8 * (stored.digest.len() + stored.bytes.len()) {
-                let (mut journal, mut row) = (journal(), [&stored.digest[..], &stored.bytes].concat());
+                let mut journal = journal();
+                let mut row = [&stored.digest[..], &stored.bytes].concat();
                 row[bit / 8] ^= 1 << (bit % 8);
                 journal[at].bytes = Bytes::from(row.split_off(stored.digest.len()));
                 journal[at].digest.copy_from_slice(&row);

@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn setting_time_back_does_not_reopen_a_closed_day() {
-        let (zone, noon) = (TimeZone::UTC, at("2026-12-21T12:00:00Z"));
+        let zone = TimeZone::UTC;
+        let noon = at("2026-12-21T12:00:00Z");
         let today = number(Date::constant(2026, 12, 21));
         let open = |closed: &[u32]| {
             let calendar = calendar_back(&zone, noon, |day| closed.contains(&(day.0 - today)));
@@ -130,7 +131,8 @@ mod tests {
 
     #[test]
     fn the_open_day_of_a_zone_further_east_ends_when_it_does_in_the_new_zone() {
-        let (tokyo, lima) = (zone("Asia/Tokyo").expect("a zone"), zone("America/Lima").expect("a zone"));
+        let tokyo = zone("Asia/Tokyo").expect("a zone");
+        let lima = zone("America/Lima").expect("a zone");
         let now = at("2026-12-21T20:00:00Z");
         let open = calendar(&tokyo, now, Day(0)).today;
         let calendar = calendar(&lima, now, open);

@@ -163,7 +163,8 @@ impl Clock {
     pub(super) fn abandon_step(&self, state: &State) {
         let mut inner = self.lock();
         if inner.stepping.take().is_some() {
-            (inner.last, inner.read) = (state.now, Instant::now());
+            inner.last = state.now;
+            inner.read = Instant::now();
         }
     }
 
@@ -185,7 +186,9 @@ impl Clock {
     /// Unfreezes the clock.
     pub(crate) fn release(&self) {
         let mut inner = self.lock();
-        (inner.held, inner.fresh, inner.read) = (false, true, Instant::now());
+        inner.held = false;
+        inner.fresh = true;
+        inner.read = Instant::now();
     }
 
     /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and current
@@ -342,10 +345,14 @@ impl ClockState {
     /// Returns the calendar, using the zone data that was current when the day began.
     fn calendar(&mut self, name: &str, at: Moment, open: Day) -> Calendar {
         let known = self.zone.take().filter(|(known, _)| known == name);
-        if let Some(known) = known.filter(|_| open == self.calendar.today && at < self.calendar.ends) {
+        if let Some(known) = known
+            && open == self.calendar.today
+            && at < self.calendar.ends
+        {
             self.zone = Some(known);
             return self.calendar;
         }
+
         let zone = zone_or_utc(name);
         self.calendar = calendar(&zone, at, open);
         self.zone = Some((name.to_owned(), zone));

@@ -76,7 +76,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
             _ => {}
         }
-        if let Some(problem) = problem(&shared).filter(|_| shared.leads() && is_due(&mut warned, WARN_AGAIN)) {
+
+        // `is_due` restarts the interval, so it must be the last condition.
+        if let Some(problem) = problem(&shared)
+            && shared.leads()
+            && is_due(&mut warned, WARN_AGAIN)
+        {
             tracing::warn!(cluster = %shared.clock.now(), clock = %clock::wall(), "{problem}");
         }
         sleep(RETRY).await;

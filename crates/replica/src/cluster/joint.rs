@@ -23,7 +23,10 @@ pub(crate) async fn finish(shared: Arc<Shared>, raft: Raft) {
         tokio::time::sleep(TIMEOUT).await;
         let members = Arc::clone(&raft.metrics().borrow_watched().membership_config);
         let is_joint = members.membership().get_joint_config().len() > 1;
-        let half_done = members.log_id().filter(|_| is_joint && shared.leads() && shared.phase.borrow().serves());
+        let can_finish = is_joint && shared.leads() && shared.phase.borrow().serves();
+        let half_done = if can_finish { *members.log_id() } else { None };
+
+        // Every change of voters passes through a joint configuration, so only one that lasts counts as interrupted.
         if half_done.is_some() && half_done == before {
             // An empty change moves from the joint configuration to the new one.
             match raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()), false).await {

@@ -351,9 +351,11 @@ pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member
 
 /// Adds a node that has a valid ticket as a learner.
 pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str, member: Member) -> PeerReply {
-    let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
-        return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
+    let raft = match shared.raft() {
+        Some(raft) if shared.leads() => raft,
+        Some(_) | None => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     };
+
     // A node only repeats its join request if it has never run. A voter that joins again has lost its disk and its
     // votes.
     if member_roles(raft).voters.contains(&node) {

@@ -26,7 +26,8 @@ struct Watch {
 impl Watch {
     fn check(&mut self, now: Instant) {
         if now.saturating_duration_since(self.last_commit) >= OUTAGE {
-            (self.unrecorded, self.last_commit) = (Some(now), now);
+            self.unrecorded = Some(now);
+            self.last_commit = now;
         }
     }
 }

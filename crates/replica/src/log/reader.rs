@@ -175,7 +175,10 @@ impl Iterator for Walk {
                 return None;
             }
             if let Err(error) = self.read_chunk() {
-                (self.next, self.end, self.begun) = (0, 0, true);
+                // End the walk, so that the next call does not repeat the failed read.
+                self.next = 0;
+                self.end = 0;
+                self.begun = true;
                 return Some(Err(error));
             }
         }

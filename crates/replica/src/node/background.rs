@@ -90,7 +90,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
     loop {
         let running = metrics.borrow_watched().running_state.clone();
         let stopping = matches!(*phase.borrow(), Phase::Stopping);
-        if let (Err(fatal), false) = (running, stopping) {
+        if !stopping && let Err(fatal) = running {
             shared.fail(&format!("the replica has stopped: {fatal}"));
         }
         if matches!(*phase.borrow(), Phase::Failed(_)) {
@@ -116,15 +116,19 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
         }
         runs
     });
+
     let answered = async {
         while shared.waiters.count() > 0 {
             sleep(Duration::from_millis(5)).await;
         }
     };
     ignore(timeout(HANDOVER_TIMEOUT, answered).await);
+
     let published = shared.published.newest();
     let successor = published.membership.voter_ids().find(|&node| node != shared.node && is_live(shared, raft, node));
-    if let (Some(successor), true) = (successor, shared.leads()) {
+    if shared.leads()
+        && let Some(successor) = successor
+    {
         // If the transfer takes too long, the other nodes elect a leader.
         let moved = async {
             ignore(raft.trigger().transfer_leader(successor).await);

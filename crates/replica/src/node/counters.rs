@@ -112,9 +112,13 @@ impl Counters {
         let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
         if sizes.total <= keep {
             // Entries that are older than the remembered groups are purged first.
-            let older = live.saturating_sub(sizes.total) > keep;
-            return sizes.applies.front().filter(|_| older).map(|(index, _)| index.saturating_sub(1));
+            let older_bytes = live.saturating_sub(sizes.total);
+            if older_bytes <= keep {
+                return None;
+            }
+            return sizes.applies.front().map(|(index, _)| index.saturating_sub(1));
         }
+
         let mut last = None;
         while sizes.total > keep
             && let Some((index, bytes)) = sizes.applies.pop_front()

@@ -328,7 +328,7 @@ impl Cluster {
         let leadership = *shared.leadership.borrow();
         let state = &published.state;
         let quorum_lost = stats::quorum_lost(shared);
-        let leader = leadership.leader.filter(|_| quorum_lost.is_none());
+        let leader = if quorum_lost.is_none() { leadership.leader } else { None };
         let members = roles(shared, leader, state.heads.seq);
         let clocks_ahead_ms = time::clocks_ahead_ms(&members);
         Status {
@@ -415,9 +415,11 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
                 .filter(|ms| !own && *ms > DOWN_MS)
                 .map(|ms| wall().minus_ms(ms)),
             clock_ahead_ms: time::clock_ahead_ms(shared, id),
-            round_trip: (traffic.get(&id).and_then(|traffic| traffic.round_trip_us))
-                .filter(|_| shared.peer_statuses.is_live(id))
-                .map(Duration::from_micros),
+            round_trip: if shared.peer_statuses.is_live(id) {
+                traffic.get(&id).and_then(|traffic| traffic.round_trip_us).map(Duration::from_micros)
+            } else {
+                None
+            },
             health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
             state_differs: shared.differs_from(id),
             obstacles: crate::types::Obstacles::of(shared, id),

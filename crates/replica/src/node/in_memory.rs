@@ -118,8 +118,10 @@ impl InMemory {
     /// Stores a checkpoint of the current state, encoded exactly as a real node would.
     pub fn checkpoint(&self) {
         let mut inner = self.lock();
-        let (View { state, usage, .. }, mut chunks) = (inner.view(), Vec::new());
+        let View { state, usage, .. } = inner.view();
         let seq = state.heads.seq;
+
+        let mut chunks = Vec::new();
         let Ok(()) = state::chunks::<Infallible>(&FrozenState { state, usage, ..FrozenState::default() }, |chunk| {
             chunks.push(chunk.to_vec());
             Ok(())

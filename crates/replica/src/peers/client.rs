@@ -458,8 +458,13 @@ impl Peer {
 
     /// Returns the address for the next connection. If there are two, they are tried alternately until one works.
     pub(super) fn address(&self) -> String {
-        let other = self.other_address.clone().filter(|_| lock(&self.pause).failures.is_multiple_of(2));
-        other.unwrap_or_else(|| lock(&self.member).peer.clone())
+        if let Some(other) = &self.other_address
+            && lock(&self.pause).failures.is_multiple_of(2)
+        {
+            return other.clone();
+        }
+
+        lock(&self.member).peer.clone()
     }
 
     /// Fails if the peer is still in backoff.

@@ -73,7 +73,8 @@ mod tests {
     }
 
     fn notice(committed: u64) -> AppendRequest {
-        let (prev_log_id, leader_commit) = (Some(log_id(9)), Some(log_id(committed)));
+        let prev_log_id = Some(log_id(9));
+        let leader_commit = Some(log_id(committed));
         AppendRequest { vote: Vote::new_committed(1, 1), prev_log_id, entries: Vec::new(), leader_commit }
     }
 

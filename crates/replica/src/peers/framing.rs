@@ -198,13 +198,20 @@ impl Writer {
     pub(crate) fn put<T: Serialize>(&mut self, format: u8, value: &T) -> Result<u32, LinkError> {
         let buffer = self.frames.write_buffer_mut();
         let begin = buffer.len();
+        // The length is only known after encoding, so reserve its place.
         buffer.put_u32(0);
         codec::encode_into(format, value, &mut buffer.writer());
+
         let length = buffer.len() - begin - LENGTH_BYTES;
-        let Some(field) = u32::try_from(length).ok().filter(|_| length <= MAX_FRAME_BYTES) else {
-            buffer.truncate(begin);
-            return Err(LinkError::TooLong(length));
+        let field = match u32::try_from(length) {
+            Ok(field) if length <= MAX_FRAME_BYTES => field,
+            Ok(_) | Err(_) => {
+                // Earlier frames may still be waiting in the buffer, so remove only this one.
+                buffer.truncate(begin);
+                return Err(LinkError::TooLong(length));
+            }
         };
+
         buffer[begin..begin + LENGTH_BYTES].copy_from_slice(&field.to_be_bytes());
         self.count.sent.fetch_add((length + LENGTH_BYTES) as u64, Ordering::Relaxed);
         Ok(field)

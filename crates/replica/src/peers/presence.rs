@@ -144,7 +144,8 @@ mod tests {
             _ = presence.wait_for(|presence| *presence == Presence::Unknown) => {}
         }
 
-        let (first, second) = (peers.incoming(2), peers.incoming(2));
+        let first = peers.incoming(2);
+        let second = peers.incoming(2);
         drop((listener, first));
         assert_eq!((peers.wait_until_gone(2).now_or_never(), *presence.borrow()), (None, Presence::Connected(1)));
         drop(second);

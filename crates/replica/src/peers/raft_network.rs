@@ -169,7 +169,10 @@ impl NetStreamAppend<TypeConfig> for Network {
             let first = Pin::new(&mut input).peek().await;
             let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));
             let broken = move |error: LinkError| ends.broken(&error, RPCTypes::AppendEntries);
-            if let Some(heartbeat) = first.filter(|_| self.is_for_heartbeats).cloned() {
+
+            if self.is_for_heartbeats
+                && let Some(heartbeat) = first.cloned()
+            {
                 let due = stream::unfold(self.peers.heartbeats(), |mut due| async move {
                     due.changed().await.ok().map(|()| ((), due))
                 });
@@ -177,6 +180,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                 let session = self.appender.session(repeated).await.map_err(unreachable)?;
                 return Ok(session.take(1).map_err(broken).boxed());
             }
+
             let input = commit_notices::coalesce(input, Arc::clone(&self.peer.awaits_commit)).boxed();
             let mut interrupted = Box::pin(self.peer.entries_interrupted.notified());
             let mut session = self.appender.session(input).await.map_err(unreachable)?;

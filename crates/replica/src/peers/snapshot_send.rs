@@ -108,7 +108,11 @@ impl Peers {
             () = self.snapshots_cancelled() => return Err(SendError::Cancelled),
             () = stalled(&progress) => return Err(LinkError::Slow("sending a snapshot").into()),
         };
-        if let Some(last) = last.filter(|_| response.vote.leader_id <= vote.leader_id) {
+
+        // A peer that has seen a newer leader responds without installing the snapshot.
+        if response.vote.leader_id <= vote.leader_id
+            && let Some(last) = last
+        {
             lock(&peer.rollback_guard).record_stored(&vote, last);
         }
         Ok(response)

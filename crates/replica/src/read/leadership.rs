@@ -99,8 +99,14 @@ async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
 pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>) -> Option<u64> {
     let node = shared.node;
     let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;
+
     let mut followers = BTreeSet::from([node]);
-    followers.extend(asking.and_then(|(peer, follows)| (follows == claim.id).then_some(peer)));
+    if let Some((peer, follows)) = asking
+        && follows == claim.id
+    {
+        followers.insert(peer);
+    }
+
     let deadline = Instant::now() + shared.barrier_timeout();
     let ask = |peer| shared.peers.followed_leader(peer, deadline);
     let last = shared.followers.last();

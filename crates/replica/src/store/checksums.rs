@@ -198,8 +198,14 @@ impl StateDb {
     pub(super) fn note_damage(&self, error: &rocksdb::Error) -> bool {
         let text: &str = error.as_ref();
         let is_damage = error.kind() == ErrorKind::Corruption || text.contains(UNREADABLE);
+        if !is_damage {
+            return false;
+        }
+
         let number = text.rsplit_once(".sst").and_then(|(before, _)| before.rsplit('/').next());
-        number.filter(|_| is_damage).map(|number| self.add_damage(&format!("{number}.sst"), text)).is_some()
+        let Some(number) = number else { return false };
+        self.add_damage(&format!("{number}.sst"), text);
+        true
     }
 
     fn add_damage(&self, file: &str, detail: &str) {

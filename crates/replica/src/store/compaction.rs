@@ -110,8 +110,10 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
             continue;
         };
         merges.extend(joined(&runs[start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
-        (start, bytes) = (at + 1, 0);
+        start = at + 1;
+        bytes = 0;
     }
+
     // More tables will follow. A table that is larger than all later ones together is not merged yet, so that its size
     // at least doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees
     // space.
@@ -119,8 +121,11 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     while let [oldest, later @ ..] = newest
         && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)
     {
-        merges.extend((oldest.files.len() > 1).then(|| oldest.clone()));
-        (newest, bytes) = (later, bytes - oldest.bytes);
+        if oldest.files.len() > 1 {
+            merges.push(oldest.clone());
+        }
+        newest = later;
+        bytes -= oldest.bytes;
     }
     merges.extend(joined(newest));
     merges
@@ -151,7 +156,9 @@ mod tests {
 
     /// The most tables at any time, and the bytes that merges wrote, for flushes of these sizes.
     fn simulate(flushes: impl Iterator<Item = u64>) -> (u64, u64) {
-        let (mut tables, mut most, mut written) = (Vec::new(), 0, 0);
+        let mut tables = Vec::new();
+        let mut most = 0;
+        let mut written = 0;
         for (seq, bytes) in (1..).zip(flushes) {
             tables.push(table(seq, seq, bytes, true));
             most = most.max(tables.len() as u64);

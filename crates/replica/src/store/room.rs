@@ -21,8 +21,9 @@ impl StateDb {
     /// rows count until their table is merged.
     #[must_use]
     pub fn bytes_within(&self, retention: Retention, from: u64, to: u64) -> u64 {
-        let (from, to) = (row_key(retention, from), row_key(retention, to.max(from)));
-        self.db.get_approximate_sizes_cf(self.family(retention), &[Range::new(&from, &to)]).into_iter().sum()
+        let start = row_key(retention, from);
+        let end = row_key(retention, to.max(from));
+        self.db.get_approximate_sizes_cf(self.family(retention), &[Range::new(&start, &end)]).into_iter().sum()
     }
 
     /// Returns the free space needed to merge these tables, which stay on disk until their rows have been rewritten.

@@ -56,8 +56,11 @@ fn as_of_queries_work_on_the_first_releases_journal_and_can_be_cancelled() {
     let folder = tempfile::tempdir().expect("a folder");
     let db = StateDb::open(&released(folder.path()).state()).expect("its state opens");
     let (today, position, _) = state::load(&db, |_, _| {}).expect("it loads");
-    let (journal, today, mut cache) = (Journal::new(db, position), today.ledger.state, Cache::default());
-    let (going, abandoned) = (CancellationToken::new(), CancellationToken::new());
+    let journal = Journal::new(db, position);
+    let today = today.ledger.state;
+    let mut cache = Cache::default();
+    let going = CancellationToken::new();
+    let abandoned = CancellationToken::new();
     abandoned.cancel();
     let query = |seq, scope| Query::new(&today, When::Record(seq), scope);
     assert!(cache.answer(&journal, query(5, Scope::Everything), &abandoned).is_err());

@@ -81,7 +81,8 @@ async fn the_journal_supports_paging_and_long_polls() {
         node.insist(usage("s1", sequence, 1)).await.expect("an answer");
     }
     let last = node.applied_seq();
-    let (mut after, mut seqs) = (0, Vec::new());
+    let mut after = 0;
+    let mut seqs = Vec::new();
     while after < last {
         let page = node.replica.journal(Page { after, limit: 7 }, Duration::ZERO).await.expect("a page");
         after = page.last().expect("records").seq;
@@ -150,7 +151,8 @@ async fn a_node_that_only_hears_a_leader_without_a_majority_takes_no_writes() {
     for node in [&one, &three] {
         wait_until("the quorum is lost", || node.replica.status().quorum_lost.is_some()).await;
     }
-    let (admin, report) = (super::fixture::admin(), usage("s1", 1, 1));
+    let admin = super::fixture::admin();
+    let report = usage("s1", 1, 1);
     let written =
         three.replica.submit(&admin, None, &report, tokio::time::Instant::now() + Duration::from_secs(1)).await;
     assert!(matches!(written, Err(Unavailable::NoLeader | Unavailable::Unknown | Unavailable::Busy)), "{written:?}");
@@ -182,7 +184,8 @@ async fn without_a_quorum_a_queued_write_fails_with_no_leader() {
     two.replica.stop().await;
     three.replica.stop().await;
     let admin = super::fixture::admin();
-    let (first, second) = (usage("s1", 1, 1), usage("s1", 2, 1));
+    let first = usage("s1", 1, 1);
+    let second = usage("s1", 2, 1);
     let under_way = one.replica.submit(&admin, None, &first, long_deadline());
     // The second may still join the batch of the first, or an older entry may be applied meanwhile.
     let queued = async {

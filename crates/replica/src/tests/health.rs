@@ -46,7 +46,8 @@ async fn an_idle_cluster_commits_without_records_and_notices_that_most_disks_han
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
     let applied = || nodes[0].replica.stats().unwrap().applied.unwrap();
-    let (index, seq) = (applied(), nodes[0].applied_seq());
+    let index = applied();
+    let seq = nodes[0].applied_seq();
     wait_until("it commits", || applied() >= index + 3).await;
     assert_eq!(nodes[0].applied_seq(), seq);
     wait_until("times are known", || {

@@ -34,7 +34,8 @@ fn unpack(release: &str, to: &Path) -> Dirs {
 
 /// All records, and the state after replaying them.
 fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
-    let (mut journal, mut applied_state) = (Vec::<Stored>::new(), AppliedState::default());
+    let mut journal = Vec::<Stored>::new();
+    let mut applied_state = AppliedState::default();
     loop {
         let after = journal.last().map_or(0, |last| last.seq);
         let rows = db.range(after, AT_A_TIME as usize, 1 << 20).expect("rows");
@@ -81,7 +82,9 @@ async fn decide_again(release: &str, rules: u32, seq: u64, digest: &str) {
     let dirs = unpack(release, folder.path());
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
     let db = StateDb::open(&dirs.state()).expect("its state opens");
-    let (mut decided, mut again, mut next) = (AppliedState::default(), Vec::new(), 0);
+    let mut decided = AppliedState::default();
+    let mut again = Vec::new();
+    let mut next = 0;
     let mut digest_at_seq = String::new();
     loop {
         let entries = log.get_log_reader().await.try_get_log_entries(next..next + AT_A_TIME).await.expect("entries");

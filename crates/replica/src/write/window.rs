@@ -77,8 +77,10 @@ impl<'a> Window<'a> {
 
     /// Returns the earliest start of the next batch, or `None` if an attempt in flight must finish first.
     fn next_due(&self) -> Option<Instant> {
-        let ((oldest, _), (newest, _)) = (self.in_flight.values().next()?, self.in_flight.values().next_back()?);
+        let (oldest, _) = self.in_flight.values().next()?;
+        let (newest, _) = self.in_flight.values().next_back()?;
         let due = (*newest + (self.round / BATCHES_PER_ROUND).max(MIN_GAP)).max(Instant::now());
+
         // On a slow link, more bytes in flight would only queue up.
         let bytes: usize = self.in_flight.values().map(|(_, bytes)| bytes).sum();
         let is_long = self.round >= 2 * MIN_GAP;
@@ -86,8 +88,10 @@ impl<'a> Window<'a> {
     }
 
     fn note(&mut self, (number, is_committed): (u64, bool)) {
-        let began = self.in_flight.remove(&number).filter(|_| is_committed);
-        self.round = began.map_or(Duration::ZERO, |(began, _)| began.elapsed());
+        self.round = match self.in_flight.remove(&number) {
+            Some((began, _)) if is_committed => began.elapsed(),
+            Some(_) | None => Duration::ZERO,
+        };
     }
 }
 
@@ -103,7 +107,8 @@ mod tests {
         let mut window = Window::default();
         window.push(bytes, taking(first.0, first.1));
         window.room(|| true).await;
-        let (begin, mut starts) = (Instant::now(), Vec::new());
+        let begin = Instant::now();
+        let mut starts = Vec::new();
         for _ in 0..4 {
             window.room(|| may_overlap).await;
             starts.push(begin.elapsed().as_millis());

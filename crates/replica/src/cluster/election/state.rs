@@ -86,7 +86,8 @@ mod tests {
 
     fn near(role: Role, silence_ms: u64) -> ElectionState {
         let vote = if role == Role::Undecided { Vote::new(5, 2) } else { Vote::new_committed(4, 1) };
-        let (timing, delays) = (Timing::default(), Delays::default());
+        let timing = Timing::default();
+        let delays = Delays::default();
         ElectionState { role, vote, last_log: Some(LAST), silence: ms(silence_ms), timing, delays }
     }
 

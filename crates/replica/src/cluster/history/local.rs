@@ -179,6 +179,6 @@ pub(super) fn history(
         is_strict: published.state.rules.requires_founding_mark(),
         voters: newest.voter_ids().collect(),
         membership: index(if has_several_voters { newest } else { &published.membership }),
-        only_voter_at: index(newest).filter(|_| newest.voter_ids().eq([shared.node])),
+        only_voter_at: if newest.voter_ids().eq([shared.node]) { index(newest) } else { None },
     }
 }

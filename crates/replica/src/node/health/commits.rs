@@ -69,7 +69,8 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
         sleep(POLL_INTERVAL).await;
         let now = *applied.borrow();
         if now != index {
-            (index, moved) = (now, Instant::now());
+            index = now;
+            moved = Instant::now();
         }
         let is_pending = log.last().is_some_and(|last| last.index > index);
         let is_idle = moved.elapsed() >= PROBE_INTERVAL;

@@ -55,12 +55,17 @@ async fn successor(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> 
     if fit.is_empty() {
         return None;
     }
+
     // An election needs a majority of nodes with working disks.
     let choose = |synced: &BTreeSet<u64>| {
         let has_majority = voters.intersection(synced).count() * 2 > voters.len();
-        fit.intersection(synced).next().copied().filter(|_| has_majority)
+        if !has_majority {
+            return None;
+        }
+        fit.intersection(synced).next().copied()
     };
     let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
+
     // The disk may have recovered in the meantime.
     fault(&NodeHealth::own(shared)).map(|_| (successor, reason))
 }

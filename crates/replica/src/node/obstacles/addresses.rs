@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn saved_addresses_are_recalled_and_a_damaged_file_is_ignored_and_replaced() {
-        let (dir, host) = (tempfile::tempdir().unwrap(), "recalled.example");
+        let dir = tempfile::tempdir().unwrap();
+        let host = "recalled.example";
         std::fs::write(dir.path().join(FILE), b"\0\xff").unwrap();
         recall_addresses(dir.path());
         assert!(resolver().known(host).is_empty());

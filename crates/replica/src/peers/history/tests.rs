@@ -52,7 +52,8 @@ fn a_voter_that_lost_data_is_rejected() {
 
 #[test]
 fn a_node_learns_that_it_has_lost_data_and_blames_no_peer() {
-    let (check, empty) = (HistoryCheck::default(), History::default());
+    let check = HistoryCheck::default();
+    let empty = History::default();
     let result = check.check_founding(2, 1, [&empty, &member(), &empty]);
     assert_eq!(result, Err(LinkError::OwnConflict(Conflict::Emptied)));
     assert_eq!(*check.evidence().borrow(), Some((1, member())));

@@ -54,7 +54,8 @@ impl Expected {
             Step::Truncate(count) if (count as usize) < self.entries.len() => {
                 self.entries.truncate(self.entries.len() - count as usize);
                 store.truncate_after(self.entries.last().copied()).await.expect("a truncation");
-                (self.next, self.term) = (self.next - count, self.term + 1);
+                self.next -= count;
+                self.term += 1;
             }
             Step::Purge(count) if count < self.entries.len() => {
                 let last = self.entries.drain(..count).next_back().expect("one at least");
@@ -87,7 +88,8 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
             let disk = Disk::new();
-            let (mut store, mut expected) = (disk.store(), Expected { term: 1, ..Expected::default() });
+            let mut store = disk.store();
+let mut expected = Expected { term: 1, ..Expected::default() };
             for step in steps {
                 expected.apply(step, &disk, &mut store).await;
                 expected.check_after_crash(&disk).await;

@@ -68,7 +68,8 @@ async fn a_file_of_the_log_that_is_cut_or_gone_is_refused() {
     assert!(!files.is_empty());
     for file in files {
         let name = file.file_name().expect("a name");
-        let (cut, gone) = (disk.copy(), disk.copy());
+        let cut = disk.copy();
+        let gone = disk.copy();
         let half = fs::read(&file).expect("a file of the log").len() / 2;
         let file = fs::OpenOptions::new().write(true).open(cut.log().join(name)).expect("it is there");
         file.set_len(half as u64).expect("it is cut");

@@ -50,7 +50,8 @@ async fn a_vote_is_not_synced_again_when_its_candidate_has_won() {
 #[tokio::test]
 async fn the_wal_has_room_for_thousands_of_records() {
     let dir = tempfile::TempDir::new().expect("a temporary directory");
-    let (log, wal) = (dir.path().join("log"), dir.path().join("promise"));
+    let log = dir.path().join("log");
+    let wal = dir.path().join("promise");
     LogStore::create(&log, &wal).expect("an empty directory takes a log");
     let mut store = LogStore::open(&log, &wal, LogOptions::default()).expect("the log opens");
     append_each(&mut store, 1, 0..=2_999).await;

@@ -77,7 +77,8 @@ impl RaftStateMachine<TypeConfig> for Memory {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<TypeConfig>, (): ()) -> io::Result<()> {
         self.with(|applied| {
-            (applied.last, applied.members) = (meta.last_log_id, meta.last_membership.clone());
+            applied.last = meta.last_log_id;
+            applied.members = meta.last_membership.clone();
             applied.snapshot = Some(meta.clone());
         });
         Ok(())

@@ -25,7 +25,8 @@ fn setting(name: &str) -> Option<u64> {
 
 /// Runs the seeds. Prints those that fail or are late at once, and returns the results by seed.
 fn run_all(seeds: Vec<u64>, jobs: u64, scenario: Scenario) -> BTreeMap<u64, Option<Passed>> {
-    let (seeds, results) = (Mutex::new(seeds.into_iter()), Mutex::new(BTreeMap::new()));
+    let seeds = Mutex::new(seeds.into_iter());
+    let results = Mutex::new(BTreeMap::new());
     let next = || seeds.lock().expect("whole").next();
     let work = || {
         while let Some(seed) = next() {
@@ -57,7 +58,9 @@ fn failed(results: &BTreeMap<u64, Option<Passed>>) -> Vec<u64> {
 
 /// Prints the times, and returns the seeds that missed a limit.
 fn late(results: &BTreeMap<u64, Option<Passed>>) -> Vec<u64> {
-    let (mut seeds, mut times, mut operations) = (Vec::new(), BTreeMap::<_, Vec<_>>::new(), 0);
+    let mut seeds = Vec::new();
+    let mut times = BTreeMap::<_, Vec<_>>::new();
+    let mut operations = 0;
     for (&seed, passed) in results {
         let Some(passed) = passed else { continue };
         operations += passed.operations;
@@ -94,7 +97,8 @@ fn campaign(scenario: Scenario) -> BTreeMap<u64, Option<Passed>> {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
 
-    let (first, count) = (setting("QM_FIRST_SEED").unwrap_or(1), setting("QM_PARTITION_SEEDS"));
+    let first = setting("QM_FIRST_SEED").unwrap_or(1);
+    let count = setting("QM_PARTITION_SEEDS");
     let seeds: Vec<u64> = (first..first + count.unwrap_or(GATE_SEEDS)).collect();
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     let jobs = setting("QM_JOBS").unwrap_or(JOBS_PER_CORE * cores).min(seeds.len() as u64);

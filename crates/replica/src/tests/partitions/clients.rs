@@ -62,7 +62,8 @@ impl<'a> Clients<'a> {
         let public = vec![7; 32];
         let id = key_id(Algorithm::Ed25519, &public);
         let license = Command::InstallLicense { license: Box::new(license(&id)), replaced: None };
-        let (algorithm, label) = (Algorithm::Ed25519, "issuer".into());
+        let algorithm = Algorithm::Ed25519;
+        let label = "issuer".into();
         let key = TrustedKey { id, algorithm, public, label, since: Moment(0), distrusted: None };
         for command in [Command::TrustKey(key), license, usage(EDITED, 1, 0), edit(0)] {
             match self.testbed.node(1).insist(command).await.map(|answer| answer.outcome) {
@@ -77,7 +78,8 @@ impl<'a> Clients<'a> {
     pub(super) async fn run(&self, seed: u64) -> Result<(), String> {
         let mut rng = Rng::with_seed(seed);
         let at_node = |node| {
-            let (reader, writer) = (self.reader(node, rng.fork()), self.writer(node, rng.fork()));
+            let reader = self.reader(node, rng.fork());
+            let writer = self.writer(node, rng.fork());
             async { tokio::try_join!(reader, writer) }
         };
         try_join_all(self.homes.iter().copied().map(at_node)).await.map(drop)
@@ -121,10 +123,12 @@ impl<'a> Clients<'a> {
     }
 
     async fn writer(&self, home: u64, mut rng: Rng) -> Result<(), String> {
-        let (mut sequence, mut seat) = (0, None);
+        let mut sequence = 0;
+        let mut seat = None;
         while self.next_turn(&mut rng).await {
             sequence += 1;
-            let (begun, unique) = (self.testbed.elapsed(), home * 1_000_000 + sequence);
+            let begun = self.testbed.elapsed();
+            let unique = home * 1_000_000 + sequence;
             let key = IdempotencyKey { key: unique.to_string().into(), body: [0; 32] };
             // Reports have no key: their sequence must do.
             let (command, key, expected) = match (rng.u8(..3), seat) {
@@ -164,7 +168,8 @@ impl<'a> Clients<'a> {
         let mut may_be_done = false;
         loop {
             // Some clients hang up before their deadline, which drops the request's future.
-            let (asked, until) = (self.testbed.node(node), deadline(rng));
+            let asked = self.testbed.node(node);
+            let until = deadline(rng);
             let hangs_up = if rng.u8(..8) == 0 { Duration::from_millis(rng.u64(HANG_UP_MS)) } else { Duration::MAX };
             match timeout(hangs_up, asked.replica.submit(&admin(), key, command, until)).await {
                 Ok(Ok(answer)) => return Some((node, answer.outcome)),

@@ -84,7 +84,8 @@ fn a_node_that_was_away_catches_up_by_snapshot() {
 
 #[test]
 fn a_leader_whose_disk_hangs_gives_way_while_a_follower_needs_a_snapshot() {
-    let (slow, throttled) = (|| SlowSyncs(vec![0, 1, 2], 38), || Fault::Throttle(vec![0, 2]));
+    let slow = || SlowSyncs(vec![0, 1, 2], 38);
+    let throttled = || Fault::Throttle(vec![0, 2]);
     let steps = vec![
         step(Brief, 219, [slow(), throttled(), Crash(vec![2])]),
         step(Busy, 341, [slow(), throttled(), HangingSyncs(vec![0]), DropConnections(vec![0, 1, 2], 7)]),

@@ -102,7 +102,8 @@ impl Network {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         listener.set_nonblocking(true).expect("a socket");
         let listener = TcpListener::from_std(listener).expect("a runtime");
-        let (address, network) = (listener.local_addr().expect("an address"), Arc::clone(self));
+        let address = listener.local_addr().expect("an address");
+        let network = Arc::clone(self);
         tokio::spawn(async move {
             loop {
                 let (caller, _) = listener.accept().await.expect("enough file descriptors");
@@ -146,7 +147,8 @@ impl Network {
         let mut callee = TcpStream::connect(port).await?;
         caller.set_nodelay(true)?;
         callee.set_nodelay(true)?;
-        let ((requests, to_caller), (responses, to_callee)) = (caller.split(), callee.split());
+        let (requests, to_caller) = caller.split();
+        let (responses, to_callee) = callee.split();
         let there = self.carry((from, to), greeting, requests, to_callee);
         let back = self.carry((to, from), Vec::new(), responses, to_caller);
         tokio::try_join!(there, back).map(drop)

@@ -83,7 +83,8 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) fn from_seed(seed: u64) -> Plan {
         let mut rng = Rng::with_seed(seed);
-        let (nodes, purges) = (if rng.u8(..3) == 0 { 5 } else { 3 }, rng.u8(..3) == 0);
+        let nodes = if rng.u8(..3) == 0 { 5 } else { 3 };
+        let purges = rng.u8(..3) == 0;
         // Distance and cheap disks last, and other faults come on top.
         let lasting: Vec<Fault> = (0..rng.usize(..3)).map(|_| slowness(&mut rng, nodes)).collect();
         let step = |_| {
@@ -124,7 +125,8 @@ fn slowness(rng: &mut Rng, nodes: usize) -> Fault {
     let ranks = if rng.bool() { (0..nodes).collect() } else { some(rng, nodes, nodes - 1) };
     // A third of them are at the limit.
     let mut up_to = |most: u64| rng.u64(20..most * 3 / 2).min(most);
-    let (round_trip, sync) = (up_to(MAX_ROUND_TRIP_MS), up_to(MAX_SYNC_MS));
+    let round_trip = up_to(MAX_ROUND_TRIP_MS);
+    let sync = up_to(MAX_SYNC_MS);
     match rng.u8(..5) {
         0 | 1 => Fault::RoundTrip(ranks, round_trip),
         2 | 3 => Fault::SlowSyncs(ranks, sync),
@@ -261,7 +263,8 @@ impl Conditions {
 fn a_majority_is_connected_if_all_of_it_is_well_and_reaches_each_other() {
     use Fault::{Crash, Cut, EmptyDisk, Firewall, HangingSyncs, OneWay, SlowSyncs};
     let has_one = |ids: &[u64], faults: &[Fault]| Conditions::new(faults, ids).has_connected_majority(ids);
-    let (three, five) = (&[2, 1, 3], &[1, 2, 3, 4, 5]);
+    let three = &[2, 1, 3];
+    let five = &[1, 2, 3, 4, 5];
     assert!(has_one(three, &[Cut(vec![0], vec![1, 2]), SlowSyncs(vec![1, 2], MAX_SYNC_MS)]));
     assert!(has_one(five, &[Cut(vec![0], vec![2, 3, 4]), Crash(vec![1])]));
     assert!(!has_one(three, &[Crash(vec![0]), HangingSyncs(vec![1])]));

@@ -98,7 +98,13 @@ impl Run {
     }
 
     fn subset(&mut self) -> Vec<usize> {
-        (0..self.copies.len()).filter(|_| self.rng.bool()).collect()
+        let mut ranks = Vec::new();
+        for rank in 0..self.copies.len() {
+            if self.rng.bool() {
+                ranks.push(rank);
+            }
+        }
+        ranks
     }
 
     fn node(&self, rank: usize) -> Rc<Node> {

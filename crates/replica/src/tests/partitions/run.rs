@@ -201,7 +201,8 @@ impl Run<'_> {
 
     /// Waits until a majority takes writes, if one is connected, and until each node tells the truth about itself.
     async fn cope(&self, conditions: &Conditions) -> Result<(), String> {
-        let (nodes, ids) = (self.testbed.running(), self.testbed.ids());
+        let nodes = self.testbed.running();
+        let ids = self.testbed.ids();
         let serve = async {
             if !conditions.has_connected_majority(&ids) {
                 return Ok(());
@@ -248,7 +249,8 @@ impl Run<'_> {
 
     /// Waits until so many nodes have each taken a write, and returns how long that took.
     async fn take_writes(&self, count: usize) -> Duration {
-        let (begun, nodes) = (Instant::now(), self.testbed.running());
+        let begun = Instant::now();
+        let nodes = self.testbed.running();
         let takes_one = async |node: &Node| {
             while !takes_write(node).await {
                 sleep(POLL_INTERVAL).await;
@@ -275,7 +277,8 @@ async fn agreement(node: &Node) -> Duration {
     let begun = Instant::now();
     loop {
         let mut write = pin!(takes_write(node));
-        let (mut ready, mut unready) = (None, None);
+        let mut ready = None;
+        let mut unready = None;
         let mut look = || {
             let said = if is_ready(node) { &mut ready } else { &mut unready };
             said.get_or_insert(begun.elapsed());

@@ -43,7 +43,8 @@ impl Testbed {
         let fixture = Fixture::on(Arc::clone(&network), flush_policy);
         let mut nodes = vec![fixture.first().await];
         while nodes.len() < size {
-            let (node, deadline) = (fixture.join(&nodes[0]).await, long_deadline());
+            let node = fixture.join(&nodes[0]).await;
+            let deadline = long_deadline();
             // On a busy machine, a learner may seem to be down for a moment.
             while let Err(error) = nodes[0].replica.promote(node.id, deadline).await {
                 assert!(Instant::now() < deadline, "node {} is not promoted: {error}", node.id);
@@ -141,9 +142,12 @@ impl Testbed {
         }
         let was_emptied = self.emptied.replace(conditions.emptied);
         join_all(crashing.map(crash)).await;
-        let Some(node) = conditions.emptied.filter(|_| was_emptied.is_none()).map(|id| self.node(id)) else {
+
+        if was_emptied.is_some() {
             return Ok(());
-        };
+        }
+        let Some(id) = conditions.emptied else { return Ok(()) };
+        let node = self.node(id);
         set_sync_time(&node.dir, Duration::ZERO);
         lost_disk::empty(self, &node).await
     }
@@ -153,7 +157,8 @@ impl Testbed {
         async fn purge(node: Rc<Node>) {
             let Ok(shared) = node.cluster.shared() else { return };
             let applied = *shared.published.applied().borrow();
-            if let Some(raft) = shared.raft().filter(|_| shared.snapshots.index() < Some(applied))
+            if let Some(raft) = shared.raft()
+                && shared.snapshots.index() < Some(applied)
                 && renew_snapshot(shared, raft).await
             {
                 // openraft purges no more than the snapshot has.

@@ -124,7 +124,8 @@ impl RequestHandler for Double {
         requests: BoxStream<'static, AppendRequest>,
     ) -> BoxStream<'static, Result<AppendResult, Stopped>> {
         self.streams.fetch_add(1, Ordering::Relaxed);
-        let (log, count) = (Arc::clone(&self.log), Arc::clone(&self.requests));
+        let log = Arc::clone(&self.log);
+        let count = Arc::clone(&self.requests);
         let answers = requests.map(move |request| {
             count.fetch_add(1, Ordering::Relaxed);
             append_one(&log, &request)

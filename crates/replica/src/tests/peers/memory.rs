@@ -168,7 +168,8 @@ impl RaftStateMachine<C> for Machine {
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<C>, files: SnapshotFiles) -> Result<(), io::Error> {
         let applied = std::fs::read(files.dir.join("applied"))?;
         std::fs::remove_dir_all(&files.dir)?;
-        let (last, membership) = (meta.last_log_id, meta.last_membership.clone());
+        let last = meta.last_log_id;
+        let membership = meta.last_membership.clone();
         *lock(&self.state) = State { last, membership, applied, snapshot: Some(meta.clone()) };
         Ok(())
     }

@@ -61,7 +61,8 @@ async fn a_snapshot_of_several_files_arrives_as_it_was_sent() {
 async fn sender(endpoint: &Endpoint) -> Link {
     let stream = TcpStream::connect(endpoint.address).await.expect("a connection");
     let mut link = Link::new(Box::new(stream));
-    let (cluster, purpose) = (CLUSTER.to_owned(), Purpose::Snapshot);
+    let cluster = CLUSTER.to_owned();
+    let purpose = Purpose::Snapshot;
     let hello = Hello { magic: MAGIC, newest: WIRE_FORMAT, cluster, node: 1, target: 2, purpose };
     link.writer.send(GREETING_FORMAT, &hello).await.expect("sent");
     let welcome: Welcome = link.reader.read(GREETING_FORMAT).await.expect("read").expect("an answer");

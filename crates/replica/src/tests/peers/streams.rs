@@ -160,7 +160,8 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() 
 /// while `answers` is true.
 async fn slow_link(endpoint: &Endpoint, rate: usize, mut answers: watch::Receiver<bool>) -> Member {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let (near, far) = (listener.local_addr().expect("an address"), endpoint.address);
+    let near = listener.local_addr().expect("an address");
+    let far = endpoint.address;
     tokio::spawn(async move {
         let (mut from_near, mut to_near) = listener.accept().await?.0.into_split();
         let (mut from_far, mut to_far) = TcpStream::connect(far).await?.into_split();
@@ -194,7 +195,8 @@ async fn a_megabyte_of_entries_gets_through_a_megabit_a_second() {
 #[tokio::test]
 async fn a_follower_hears_heartbeats_while_its_answer_is_on_the_way() {
     let two = Endpoint::start(plain(2)).await;
-    let (mut one, answers) = (Peers::new(plain(1)), watch::Sender::new(true));
+    let mut one = Peers::new(plain(1));
+    let answers = watch::Sender::new(true);
     let mut network = one.new_heartbeat_client(2, &slow_link(&two, 125_000, answers.subscribe()).await).await;
     assert_eq!(session(&mut network, vec![request(None, None)]).await, [Ok(Ok(None))]);
     answers.send_replace(false);

@@ -301,7 +301,8 @@ fn a_snapshot_holds_everything_and_opens_elsewhere() {
 #[test]
 fn a_replacement_that_a_crash_interrupted_leaves_the_old_or_the_new_one() {
     let dir = temporary();
-    let (state, old) = (dir.path().join("state"), dir.path().join("state.old"));
+    let state = dir.path().join("state");
+    let old = dir.path().join("state.old");
     let db = made(&dir);
     write(&db, 1..=10);
     db.flush().expect("a flush");

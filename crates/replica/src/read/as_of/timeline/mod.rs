@@ -103,7 +103,11 @@ fn point(record: &Record) -> Point {
 
 /// Returns the time that a record sets, if any. The record's own timestamp is the time before the change.
 fn time_set(record: &Record) -> Option<Moment> {
-    let (CommandKind::SetTime, Outcome::Done(events)) = (record.kind, &record.outcome) else { return None };
+    if record.kind != CommandKind::SetTime {
+        return None;
+    }
+
+    let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::TimeSet { to, .. } = event { Some(*to) } else { None })
 }
 
