@@ -111,7 +111,7 @@ impl Save {
         let file = &self.file;
         let mut part = Part::create(file, 0o600)?;
         let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
-        let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
+        let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
         let download = client.download(request.waiting(TIMEOUT)).await?;
         let expected = download.number("quartermaster-backup-bytes");
         part.check_room_for_backup(expected.unwrap_or(0))?;

@@ -94,9 +94,10 @@ pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Res
 /// Shows an earlier status. The journal does not record the cluster's health, so the exit code does not reflect it.
 async fn status(context: &Context) -> Result<(), Failure> {
     let client = context.client.connect()?;
-    let cluster = client.send(stale("cluster")).await?.json()?;
-    let stacks = Response::<types::Page<types::Stack>>::to(stale("stacks").query("all", true), &client).await?;
-    let notices = client.send(stale("whoami")).await?.read::<types::Identity>()?.notices;
+    let cluster = client.send(stale(Request::cluster())).await?.json()?;
+    let stacks =
+        Response::<types::Page<types::Stack>>::to(stale(Request::stacks()).query("all", true), &client).await?;
+    let notices = client.send(stale(Request::whoami())).await?.read::<types::Identity>()?.notices;
     let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices});
     context.out.either(&status, || {
         let notices: String = notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect();
@@ -105,13 +106,13 @@ async fn status(context: &Context) -> Result<(), Failure> {
 }
 
 async fn cluster(context: &Context) -> Result<(), Failure> {
-    let cluster = Response::<types::Cluster>::to(stale("cluster"), &context.client.connect()?).await?;
+    let cluster = Response::<types::Cluster>::to(stale(Request::cluster()), &context.client.connect()?).await?;
     let members = context.out.table(cluster.rows(pointer!(Cluster.members)), &MEMBERS);
     let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster.json, &CLUSTER) + "\n" };
     context.out.either(&cluster.json, || head + &members)
 }
 
 /// Returns a stale read, which works without a quorum.
-fn stale(path: &str) -> Request {
-    Request::get([path]).query("consistency", "stale")
+fn stale(request: Request) -> Request {
+    request.query("consistency", "stale")
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_client::types::{Key, Page, Seat, Slave, Token, TokenKind};
+use quartermaster_client::types::{Key, Page, Seat, Slave, TokenKind};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::slave::spelling::{canonical, is_uuid};
 
@@ -31,7 +31,7 @@ impl Slaves {
         let found = match names.len() {
             0 => Vec::new(),
             1..=MAX_NAMES_IN_URL => {
-                let all = Request::get(["slaves"]).query("all", true);
+                let all = Request::slaves().query("all", true);
                 let named = client.send(names.iter().fold(all, |request, name| request.query("name", name))).await;
                 if_allowed(named.and_then(|reply| reply.read::<Page<Slave>>()).map(|page| page.items))?
             }
@@ -84,7 +84,7 @@ pub(super) async fn license(client: &Client, name: String) -> Result<String, Fai
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {
-    let all: Vec<Key> = if_allowed(client.list("keys").await)?;
+    let all: Vec<Key> = if_allowed(client.issuer_keys().await)?;
     if all.iter().any(|key| key.id == name) {
         return Ok(name);
     }
@@ -96,7 +96,7 @@ pub(super) async fn token(client: &Client, name: String) -> Result<u64, Failure>
     if let Ok(id) = name.parse() {
         return Ok(id);
     }
-    let all = client.list::<Token>("tokens").await?.into_iter();
+    let all = client.tokens().await?.into_iter();
     let labelled = all.filter(|token| token.kind == TokenKind::Api && token.label == name);
     numbered("token", &name, labelled.map(|token| token.id), "token list")
 }

@@ -99,7 +99,7 @@ impl Make {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let Make { period, out, person, anonymous, short_excerpt } = self;
         let mut part = Part::create(&out, 0o644)?;
-        let request = Request::get(["reports", "true-up"]);
+        let request = Request::true_up_report();
         let request = person.iter().fold(request, |request, person| request.query("person", person));
         let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(TIMEOUT);
         let request = request.query("short_excerpt", short_excerpt);

@@ -44,14 +44,14 @@ struct Overview {
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, cluster) = best_informed(&context.client.connect()?).await?;
-        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MAX_MESSAGES);
+        let worst = Request::messages().query("sort", "severity").query("limit", MAX_MESSAGES);
         let all = Overview {
-            stacks: part(&client, Request::get(["stacks"]).query("all", true)).await?,
-            identity: part(&client, Request::get(["whoami"])).await?,
+            stacks: part(&client, Request::stacks().query("all", true)).await?,
+            identity: part(&client, Request::whoami()).await?,
             messages: part(&client, worst.query("plain", !context.out.is_json())).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
-            forecast: if has_leader(&cluster) { part(&client, Request::get(["forecast"])).await? } else { None },
-            attention: part(&client, Request::get(["attention"])).await?,
+            forecast: if has_leader(&cluster) { part(&client, Request::forecast()).await? } else { None },
+            attention: part(&client, Request::attention()).await?,
             cluster,
         };
         let problems = problems(&all.cluster, |time| time.to_string());
@@ -102,7 +102,7 @@ async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), F
 }
 
 async fn get_cluster(client: &Client) -> Result<Response<Cluster>, ClientError> {
-    Response::to(Request::get(["cluster"]).query("consistency", "stale"), client).await
+    Response::to(Request::cluster().query("consistency", "stale"), client).await
 }
 
 impl Overview {

@@ -101,7 +101,7 @@ fn look_up() -> Option<String> {
     config.timeout = Some(config.timeout.map_or(MAX_LOOKUP_TIME, |timeout| timeout.min(MAX_LOOKUP_TIME)));
     let request = async move {
         // A stale read also works without a quorum, when `status` is needed most.
-        let request = Request::get(["settings"]).query("consistency", "stale");
+        let request = Request::settings().query("consistency", "stale");
         let client = Client::with_server_name(config, proxy, server_name.as_deref()).ok()?;
         let settings = client.send(request).await.ok()?.json().ok()?;
         settings[name!(Settings.zone)].as_str().map(str::to_owned)

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use quartermaster_client::types::Attention;
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::{duration, quantity, text};
@@ -102,14 +101,14 @@ pub(crate) enum Object {
 /// Warns if a name was given but no such object exists. A caller who may not look the object up gets no warning.
 pub(crate) async fn unknown(client: &Client, object: Object, name: Option<&str>) {
     let Some(name) = name else { return };
-    let (what, collection) = match object {
-        Object::Pool => ("pool", "pools"),
-        Object::Stack => ("stack", "stacks"),
-        Object::SeatType => ("seat type", "seats"),
-        Object::User => ("user", "users"),
-        Object::UserGroup => ("user group", "user-groups"),
+    let (what, request) = match object {
+        Object::Pool => ("pool", Request::pool(name)),
+        Object::Stack => ("stack", Request::stack(name)),
+        Object::SeatType => ("seat type", Request::seat_type(name)),
+        Object::User => ("user", Request::user(name)),
+        Object::UserGroup => ("user group", Request::user_group(name)),
     };
-    if matches!(client.send(Request::get([collection, name])).await, Err(ClientError::Refused { status: 404, .. })) {
+    if matches!(client.send(request).await, Err(ClientError::Refused { status: 404, .. })) {
         warn(&format!("{what} `{name}` does not exist"));
     }
 }
@@ -124,7 +123,7 @@ pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<Str
 
 /// Warns if backups are scheduled but no node can make them.
 pub(crate) async fn backup_schedule(client: &Client) {
-    let attention = client.send(Request::get(["attention"])).await.and_then(|response| response.read::<Attention>());
+    let attention = client.attention().await;
     for item in attention.into_iter().flat_map(|attention| attention.items) {
         if item.kind == "no_backup_folder" {
             warn(&format!("{}; {}", item.text, item.next_step));

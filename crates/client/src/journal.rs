@@ -83,7 +83,7 @@ impl Journal {
             if found.len() >= count || searched_to <= 1 {
                 break;
             }
-            let request = Request::get(["journal"]).query("before", searched_to).query("limit", count - found.len());
+            let request = Request::journal().query("before", searched_to).query("limit", count - found.len());
             let mut page = self.fetch(request).await?;
             let Some(previous) = page.previous else {
                 let why =
@@ -140,7 +140,7 @@ impl Journal {
     }
 
     async fn read(&mut self, wait: Duration) -> Result<Vec<Value>, ClientError> {
-        let mut request = Request::get(["journal"]).query("after", self.after).query("limit", self.limit).waiting(wait);
+        let mut request = Request::journal().query("after", self.after).query("limit", self.limit).waiting(wait);
         if !wait.is_zero() {
             request = request.query("wait_ms", wait.as_millis());
         }

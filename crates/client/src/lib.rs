@@ -12,8 +12,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Use [`Client::send`] for routes without a dedicated method, and [`Reply::read`] to deserialize the response into one
-//! of the [`types`].
+//! [`Request`] has a constructor for every route. To add query parameters, or for routes without a dedicated method,
+//! pass the request to [`Client::send`], and use [`Reply::read`] to deserialize the response into one of the [`types`].
 //!
 //! Guarantees:
 //!
@@ -82,7 +82,6 @@ mod pace;
 mod past;
 mod proof;
 mod proxy;
-mod reads;
 mod request;
 mod seat;
 mod send;

@@ -1,7 +1,6 @@
-//! Statements and the renewal view.
+//! The parameters of statements and of the renewal view.
 
-use super::types::{Cents, Date, PeriodPreset, Renewals, Statement};
-use super::{Client, ClientError, Request};
+use super::types::{Date, PeriodPreset};
 
 /// A period of license days.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,36 +14,6 @@ pub enum Period {
     Since(Date),
 }
 
-impl Period {
-    fn request(self, path: &str) -> Request {
-        let request = Request::get([path]);
-        match self {
-            Period::Preset(preset) => request.query("period", preset),
-            Period::Between(from, to) => request.query("from", from).query("to", to),
-            Period::Since(from) => request.query("from", from),
-        }
-    }
-}
-
-impl Request {
-    /// Creates a request for the [`Statement`] of a period. Add the query parameter `format=csv` to get it as CSV.
-    #[must_use]
-    pub fn statement(period: Period, scope: &StatementScope, cost: Option<Cents>) -> Request {
-        let request = period.request("statement").maybe("cost", cost);
-        match scope {
-            StatementScope::All => request,
-            StatementScope::Stack(stack) => request.query("stack", stack),
-            StatementScope::SeatType(seat_type) => request.query("type", seat_type),
-        }
-    }
-
-    /// Creates a request for the [`Renewals`] view. Add the query parameter `format=csv` to get it as CSV.
-    #[must_use]
-    pub fn renewals(period: Period, within_days: u32) -> Request {
-        period.request("renewals").query("within", within_days)
-    }
-}
-
 /// The subject of a statement, which also determines how a cost is split.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -55,27 +24,4 @@ pub enum StatementScope {
     Stack(String),
     /// One seat type. A cost is split among its users, and also among their groups.
     SeatType(String),
-}
-
-impl Client {
-    /// Returns who used how much in a period, and each one's part of `cost`.
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    pub async fn statement(
-        &self,
-        period: Period,
-        scope: &StatementScope,
-        cost: Option<Cents>,
-    ) -> Result<Statement, ClientError> {
-        self.send(Request::statement(period, scope, cost)).await?.read()
-    }
-
-    /// Returns the licenses that expire within this many days, and the demand for seats and volume in a period.
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    pub async fn renewals(&self, period: Period, within_days: u32) -> Result<Renewals, ClientError> {
-        self.send(Request::renewals(period, within_days)).await?.read()
-    }
 }

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::send::Delivered;
-use super::types::{Headroom, HeadroomQuery};
 use super::{AnsweringCluster, Client, ClientError, LeftClusters, Reply, Request};
 
 /// An amount of data that a slave indexed. Only `bytes` is required.
@@ -128,27 +126,14 @@ impl Client {
     /// # Errors
     /// See [`ClientError`]. The refusal of a single report is part of the response, not an error.
     pub async fn report(&self, reports: &[Report]) -> Result<Acknowledged, ClientError> {
-        let request = Request::post(["usage"]).json(&json!({ "reports": reports }));
-        read(&self.send(request).await?, reports)
-    }
-
-    /// Returns the pool that each of these slaves would be counted in now, the pools of the slave patterns that the
-    /// user may report for, and the usage and quota of all those pools. This is a read, and needs only the
-    /// `report_usage` right.
-    ///
-    /// # Errors
-    /// See [`ClientError`]. Nodes older than 0.4 respond with status 404. A request with more than
-    /// [`MAX_HEADROOM_SLAVES`](super::types::MAX_HEADROOM_SLAVES) slaves or with an invalid name is rejected.
-    pub async fn headroom(&self, slaves: &[String]) -> Result<Headroom, ClientError> {
-        let request = Request::post(["headroom"]).json(&HeadroomQuery::new(slaves)).read_only();
-        self.send(request).await?.read()
+        read(&self.send(Request::report(reports)).await?, reports)
     }
 
     /// Like [`Client::report`], but for the agent. Extends the timeouts for slow links, and skips nodes of the clusters
     /// in `left`.
     #[doc(hidden)]
     pub async fn deliver_reports(&self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
-        let mut request = Request::post(["usage"]).json(&json!({ "reports": reports }));
+        let mut request = Request::report(reports);
         let bytes = request.body.as_ref().map_or(0, |(_, body)| body.len() as u64);
         request = request.waiting(time_for(bytes));
         request.asks_for_nodes = true;

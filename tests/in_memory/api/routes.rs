@@ -2,6 +2,8 @@
 //! are tested, too.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 
 use hyper::HeaderMap;
 use quartermaster_api::router::Route;
@@ -124,4 +126,52 @@ async fn no_body_or_query_causes_a_5xx() {
             assert!(status < 500, "{} {path}?{query}: {status} {text}", route.method);
         }
     }
+}
+
+/// Returns the requests in one of the client's tables, in the form `GET /api/v1/pools/{}`. They are taken from the
+/// source text, because calling a constructor would require sample arguments.
+fn client_entries(file: &str, table: &str) -> Vec<String> {
+    let source = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).expect("the file exists");
+    let (_, rows) = source.split_once(&format!("\n{table} {{")).expect("the file contains the table");
+
+    let mut entries = Vec::new();
+    for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
+        let constructor = format!("Request::{}([", method.to_lowercase());
+        for call in rows.split(&constructor).skip(1) {
+            let (path, _) = call.split_once("])").expect("the path is an array");
+            let parts = path.split(", ").map(|part| if part.starts_with('"') { part.trim_matches('"') } else { "{}" });
+            entries.push(format!("{method} /api/v1/{}", parts.collect::<Vec<_>>().join("/")));
+        }
+    }
+    entries
+}
+
+#[test]
+fn the_client_has_exactly_one_entry_for_each_native_route() {
+    let tables = [
+        ("crates/client/src/request/reads.rs", "reads!", true),
+        ("crates/client/src/request/writes.rs", "writes!", false),
+    ];
+
+    let mut problems = Vec::new();
+    for (file, table, is_read) in tables {
+        let mut entries = client_entries(file, table);
+        for route in DialectId::Native.router().routes().filter(|route| route.reads() == is_read) {
+            let parts = route.path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part });
+            let expected = format!("{} {}", route.method, parts.collect::<Vec<_>>().join("/"));
+            if let Some(index) = entries.iter().position(|entry| *entry == expected) {
+                entries.remove(index);
+            } else {
+                problems
+                    .push(format!("{} {} has no entry: add a row to `{table}` in {file}", route.method, route.path));
+            }
+        }
+        for entry in entries {
+            problems.push(format!(
+                "{entry} in {file} is a duplicate, is in the wrong table, or has no route: remove it, or add a row to \
+                 `ROUTES` in crates/api/src/native/routes.rs"
+            ));
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

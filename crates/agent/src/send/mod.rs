@@ -127,7 +127,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
 
     /// Tells the cluster about the agent's problems and gates.
     pub(crate) async fn check_in(&mut self, check_in: &AgentCheckIn) -> Result<(), ClientError> {
-        self.ask(async |client| client.send(Request::post(["agents"]).json(check_in)).await.map(drop)).await
+        self.ask(async |client| client.check_in_agent(check_in).await).await
     }
 
     /// Sends a request that is safe to repeat, first to the configured nodes and then to the other members.

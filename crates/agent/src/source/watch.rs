@@ -100,7 +100,7 @@ async fn report<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
     read: &Checked,
 ) -> Result<(), ClientError> {
-    let request = |reading: &SourceReading| Request::post(["sources", &read.name, "readings"]).json(reading);
+    let request = |reading: &SourceReading| Request::report_source(&read.name, reading);
     match send(cluster, request(&read.report)).await {
         Err(ClientError::Refused { status: 400 | 413, .. }) if read.report.survey.is_some() => {
             send(cluster, request(&read.report.clone().without_survey())).await

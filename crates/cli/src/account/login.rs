@@ -135,7 +135,7 @@ impl Login {
 /// Returns the token that the client uses, if it is a restricted one.
 async fn own_restricted_token(client: &Client, identity: &Identity) -> Option<Token> {
     let id = identity.token_id?;
-    let list = Request::get(["tokens"]).query("user", &identity.username).query("all", true);
+    let list = Request::tokens().query("user", &identity.username).query("all", true);
     let tokens: Page<Token> = client.send(list).await.ok()?.read().ok()?;
     tokens.items.into_iter().find(|token| token.id == id && token.restricted)
 }

@@ -167,8 +167,7 @@ impl Trust {
         if rule.claims.len() < count {
             return Err(Failure::usage("a claim is specified more than once").hint("add one rule for each value"));
         }
-        let User { trust: mut rules, intended_trust, etag, .. } =
-            client.send(Request::get(["users", &name])).await?.read()?;
+        let User { trust: mut rules, intended_trust, etag, .. } = client.user(&name).await?;
         let before = rules.len();
         rules.retain(|other| *other != rule && (add || count > 0 || other.provider != rule.provider));
         let intended = (change == TrustChange::AddBroad).then(|| [intended_trust, vec![rule.clone()]].concat());
@@ -210,7 +209,7 @@ impl Link {
     /// Adds the link or removes it.
     pub(crate) async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
         let (name, link) = (self.name, GroupLink { provider: self.provider, group: self.group });
-        let UserGroup { mut links, etag, .. } = client.send(Request::get(["user-groups", &name])).await?.read()?;
+        let UserGroup { mut links, etag, .. } = client.user_group(&name).await?;
         let before = links.len();
         links.retain(|other| *other != link);
         if add {
@@ -300,7 +299,7 @@ pub(crate) async fn warn_about<'a>(
     if named.is_empty() {
         return;
     }
-    let Ok(status) = client.send(Request::get(["oidc"])).await.and_then(|reply| reply.read::<OidcStatus>()) else {
+    let Ok(status) = client.oidc().await else {
         return;
     };
     for (name, kind) in named {

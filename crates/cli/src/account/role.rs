@@ -58,11 +58,9 @@ impl RoleCommand {
         let client = context.client.connect()?;
         match self {
             RoleCommand::List => {
-                context.out.list(&client.send(Request::get(["roles"]).query("all", true)).await?.json()?, &COLUMNS)
+                context.out.list(&client.send(Request::roles().query("all", true)).await?.json()?, &COLUMNS)
             }
-            RoleCommand::Show { name } => {
-                context.out.one(&client.send(Request::get(["roles", &name])).await?.json()?, &COLUMNS)
-            }
+            RoleCommand::Show { name } => context.out.one(&client.send(Request::role(&name)).await?.json()?, &COLUMNS),
             RoleCommand::Put { name, rights } => {
                 let request = Request::put_role(&name, &RoleRights { rights });
                 context.out.one(&client.send(request).await?.json()?, &COLUMNS)

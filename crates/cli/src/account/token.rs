@@ -76,7 +76,7 @@ impl TokenCommand {
         match self {
             TokenCommand::List { owner } => {
                 warnings::unknown(&client, Object::User, owner.as_deref()).await;
-                let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
+                let request = Request::tokens().query("all", true).maybe("user", owner);
                 context.out.if_empty("no tokens found").list(&client.send(request).await?.json()?, &COLUMNS)
             }
             TokenCommand::Create(create) => {

@@ -166,12 +166,10 @@ impl UserCommand {
         let out = context.out;
         match self {
             UserCommand::List { search } => out.if_empty("no users found").list(
-                &search
-                    .list(&client, Request::get(["users"]).query("all", true), |user: &User| vec![&user.name])
-                    .await?,
+                &search.list(&client, Request::users().query("all", true), |user: &User| vec![&user.name]).await?,
                 &COLUMNS,
             ),
-            UserCommand::Show { name } => show(out, &Response::to(Request::get(["users", &name]), &client).await?),
+            UserCommand::Show { name } => show(out, &Response::to(Request::user(&name), &client).await?),
             UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
                 warnings::slave_names(&client, slave.as_slice()).await;
@@ -213,21 +211,21 @@ impl UserCommand {
             }
             UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
             UserCommand::Rights { name: None } => {
-                let reply = Response::<Page<KnownRight>>::to(Request::get(["rights"]), &client).await?;
+                let reply = Response::<Page<KnownRight>>::to(Request::rights(), &client).await?;
                 out.either(&reply.json, || rights_table(&reply.items))
             }
             UserCommand::Rights { name: Some(name) } => {
-                let reply = Response::<Rights>::to(Request::get(["users", &name, "rights"]), &client).await?;
+                let reply = Response::<Rights>::to(Request::user_rights(&name), &client).await?;
                 out.either(&reply.json, || rights(&reply))
             }
-            UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
+            UserCommand::Whoami => out.one(&client.send(Request::whoami()).await?.json()?, &WHOAMI),
         }
     }
 }
 
 async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
     // If this fails, the deletion reports the cause. A wrong password must not count twice, though.
-    match client.send(Request::get(["users", name])).await.and_then(|reply| reply.read::<User>()) {
+    match client.user(name).await {
         Ok(user) => warn_before_deletion(&user),
         Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
         Err(_) => {}

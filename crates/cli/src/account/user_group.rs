@@ -89,9 +89,9 @@ impl UserGroupCommand {
         match self {
             UserGroupCommand::List => out
                 .if_empty("no user groups found")
-                .list(&client.send(Request::get(["user-groups"]).query("all", true)).await?.json()?, &COLUMNS),
+                .list(&client.send(Request::user_groups().query("all", true)).await?.json()?, &COLUMNS),
             UserGroupCommand::Show { name } => {
-                let group = Response::<UserGroup>::to(Request::get(["user-groups", &name]), &client).await?;
+                let group = Response::<UserGroup>::to(Request::user_group(&name), &client).await?;
                 if out.is_table() {
                     out.text(&(lines(&group.json, &FIELDS) + &oidc::lines("linked to", &group.links)))
                 } else {

@@ -177,7 +177,7 @@ impl AgentCommand {
             }
             AgentSubcommand::Check(check) => check.run(context).await,
             AgentSubcommand::List { search } => {
-                let request = Request::get(["agents"]).query("all", true);
+                let request = Request::agents().query("all", true);
                 let agents =
                     search.list(&context.client.connect()?, request, |agent: &types::Agent| vec![&agent.host]).await?;
                 context.out.if_empty("no agents found").list(&agents, &AGENTS)

@@ -94,7 +94,7 @@ impl SettingsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let is_set = matches!(self, SettingsCommand::Set(_));
         let requests = match self {
-            SettingsCommand::Show => vec![Request::get(["settings"])],
+            SettingsCommand::Show => vec![Request::settings()],
             SettingsCommand::Set(set) => set.requests(),
         };
         let client = context.client.connect()?;

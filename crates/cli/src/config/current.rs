@@ -61,7 +61,7 @@ impl Current {
             rights: Names::from_iter(identity.rights),
             rules: cluster.rules,
             now: Moment(cluster.time.millis()),
-            keys: client.list("keys").await?,
+            keys: client.issuer_keys().await?,
             licensed_accounts: licensed_accounts(&licenses),
             licenses,
             ..Current::default()
@@ -75,7 +75,7 @@ impl Current {
         if with_accounts {
             found.read_accounts(client).await?;
             if let Some(id) = identity.token_id {
-                let own = Request::get(["tokens"]).query("user", &found.caller).query("limit", MAX_TOKENS_PER_USER);
+                let own = Request::tokens().query("user", &found.caller).query("limit", MAX_TOKENS_PER_USER);
                 let tokens: types::Page<types::Token> = client.send(own).await?.read()?;
                 found.is_restricted = tokens.items.iter().any(|token| token.id == id && token.restricted);
             }
@@ -83,7 +83,7 @@ impl Current {
         found.read_pools(client).await?;
         found.config.seats = Some(BTreeMap::new());
         for listed in client.seat_types().await? {
-            let one: types::SeatType = client.send(Request::get(["seats", &listed.product])).await?.read()?;
+            let one = client.seat_type(&listed.product).await?;
             let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
             let mut seat_type = one.rules.map_or_else(new_seat_type, seat_type);
             if let Some(types::SeatBinding { source, feature, spare, reservations, .. }) = one.binding {
@@ -120,7 +120,7 @@ impl Current {
 
     async fn read_accounts(&mut self, client: &Client) -> Result<(), Failure> {
         let (mut roles, mut groups, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        for role in client.list::<types::Role>("roles").await? {
+        for role in client.roles().await? {
             self.note(Kind::Roles, &role.name, role.etag);
             if role.builtin {
                 self.builtin_roles.insert(role.name, Names::from_iter(role.rights));
@@ -131,7 +131,7 @@ impl Current {
         // Older versions reject a file that mentions trust rules or links.
         let has_oidc = self.rules.has_oidc();
         // Members are read with the users, after the groups' versions, so a change in between makes a version stale.
-        for group in client.list::<types::UserGroup>("user-groups").await? {
+        for group in client.user_groups().await? {
             self.note(Kind::UserGroups, &group.name, group.etag);
             groups.insert(
                 group.name,
@@ -142,7 +142,7 @@ impl Current {
                 },
             );
         }
-        for user in client.list::<types::User>("users").await? {
+        for user in client.users().await? {
             self.note(Kind::Users, &user.name, user.etag);
             let literals = user.slave.iter().filter(|_| user.literal_slave).cloned().collect();
             self.note_literals(Kind::Users, &user.name, literals);

@@ -88,7 +88,7 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
 
 /// Returns the sequence number of a member's latest record, or a description of its problem.
 async fn position(client: &Client, member: &Member) -> Result<u64, String> {
-    let asked = async { client.only(&member.api)?.send(get("digest")).await?.read::<Digest>() };
+    let asked = async { client.only(&member.api)?.send(stale(Request::journal_digest())).await?.read::<Digest>() };
     // The last poll may be out of date, so it only decides how long to wait.
     let answer = if is_up(member) { Ok(asked.await) } else { tokio::time::timeout(DOWN_TIMEOUT, asked).await };
     match answer {
@@ -98,14 +98,14 @@ async fn position(client: &Client, member: &Member) -> Result<u64, String> {
     }
 }
 
-fn get(what: &str) -> Request {
-    Request::get(["journal", what]).query("consistency", "stale")
+fn stale(request: Request) -> Request {
+    request.query("consistency", "stale")
 }
 
 /// Has a member verify its files, and stores the result and its digest at `seq` in `node`.
 async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding) -> Result<(), ClientError> {
     let client = client.only(&member.api)?;
-    let mut request = Some(get("checksums"));
+    let mut request = Some(stale(Request::journal_checksums()));
     while let Some(next) = request {
         let found: Checksums = match client.send(next).await {
             // Versions 0.1 and 0.2 lack this route, and reject `checksums` as an invalid record number.
@@ -114,8 +114,8 @@ async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding)
         };
         *node.checked_bytes.get_or_insert(0) += found.bytes;
         node.damaged_files = Some(found.damaged_files.into_keys().collect());
-        request = found.next.map(|after| get("checksums").query("after", after));
+        request = found.next.map(|after| stale(Request::journal_checksums()).query("after", after));
     }
-    node.digest = Some(client.send(get("digest").query("seq", seq)).await?.read::<Digest>()?.digest);
+    node.digest = Some(client.send(stale(Request::journal_digest()).query("seq", seq)).await?.read::<Digest>()?.digest);
     Ok(())
 }

@@ -25,7 +25,7 @@ const RECORD: [Field; 10] = [
 const NAMING: [&str; 10] = ["seat", "license", "slave", "pool", "stack", "user", "role", "type", "key", "node"];
 
 pub(crate) async fn run(context: &Context, client: &Client, seq: u64) -> Result<(), Failure> {
-    let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
+    let reply = client.send(Request::record(seq).query("explain", true)).await?;
     let JournalRecord { explanation, refusal, .. } = reply.read()?;
     let Some(explanation) = explanation else {
         let failure = Failure::failed(format!("node {} runs a version that cannot explain records", reply.node));

@@ -150,7 +150,7 @@ impl JournalCommand {
             }
             JournalCommand::Explain { seq } => explain::run(context, &client, seq).await,
             JournalCommand::Show { seq } => {
-                let record = client.send(Request::get(["journal".to_owned(), seq.to_string()])).await?.json()?;
+                let record = client.send(Request::record(seq)).await?.json()?;
                 context.out.text(&format!("{record:#}\n"))
             }
             JournalCommand::Verify { .. } => compare::run(context, &client).await,

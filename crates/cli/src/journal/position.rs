@@ -25,7 +25,7 @@ const FIELDS: [Field; 5] = [
 ];
 
 pub(crate) async fn print(context: &Context, client: &Client) -> Result<(), Failure> {
-    let signed = Response::<SignedPosition>::to(Request::get(["journal", "checkpoint"]), client).await?;
+    let signed = Response::<SignedPosition>::to(Request::signed_position(), client).await?;
     context.out.either(&signed.json, || signed.text.clone())
 }
 
@@ -85,7 +85,7 @@ async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>,
 }
 
 async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
-    let request = Request::get(["journal", "chain"]).query("seq", position.seq).waiting(TIMEOUT);
+    let request = Request::journal_chain().query("seq", position.seq).waiting(TIMEOUT);
     let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
     if chain.cluster_id != *position.cluster {
         let id = print::plain(&chain.cluster_id);

@@ -35,7 +35,7 @@ impl GroupCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            GroupCommand::List => context.out.list(&client.send(Request::get(["groups"])).await?.json()?, &COLUMNS),
+            GroupCommand::List => context.out.list(&client.send(Request::license_groups()).await?.json()?, &COLUMNS),
             GroupCommand::Activate { name } => {
                 let reply = client.send(Request::activate_group(&name)).await?.json()?;
                 context.out.either(&reply, || format!("group {name} is active\n"))

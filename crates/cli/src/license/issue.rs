@@ -9,7 +9,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Cluster, Key, License, LicenseState, Page, Refusal, Term, Timestamp};
+use quartermaster_client::types::{Cluster, License, LicenseState, Page, Refusal, Term, Timestamp};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::Format;
@@ -120,7 +120,7 @@ impl Issue {
         let client = context.client.connect()?;
         let _lock =
             if self.key.is_none() && !context.client.is_dry_run() { Some(lock_config_dir().await?) } else { None };
-        let installed = Response::<Page<License>>::to(Request::get(["licenses"]).query("all", true), &client).await?;
+        let installed = Response::<Page<License>>::to(Request::licenses().query("all", true), &client).await?;
         let targets = amounts.into_iter().map(|amount| Target::new(amount, self.expires, &installed.items));
         let targets = targets.collect::<Result<Vec<_>, Failure>>()?;
 
@@ -358,7 +358,7 @@ impl Issuer {
         };
         let public = key.public()?;
         let id = public.id();
-        let known = client.list::<Key>("keys").await?.into_iter().find(|key| *key.id == *id);
+        let known = client.issuer_keys().await?.into_iter().find(|key| *key.id == *id);
         // The key may have been distrusted because it was stolen, so it is never trusted again implicitly.
         if known.as_ref().is_some_and(|key| key.distrusted_since.is_some()) {
             let hint = if is_default {

@@ -72,12 +72,12 @@ impl KeyCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             KeyCommand::List => {
-                let reply = context.client.connect()?.send(Request::get(["keys"]).query("all", true)).await?;
+                let reply = context.client.connect()?.send(Request::issuer_keys().query("all", true)).await?;
                 context.out.if_empty("no issuer keys found").list(&reply.json()?, &COLUMNS)
             }
             KeyCommand::Show { id } => {
                 let client = context.client.connect()?;
-                let reply = client.send(Request::get(["keys", &labels::key(&client, id).await?])).await?;
+                let reply = client.send(Request::issuer_key(&labels::key(&client, id).await?)).await?;
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Trust { file, label } => {

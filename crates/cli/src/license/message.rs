@@ -44,8 +44,7 @@ impl MessageCommand {
         let MessageCommand::List { severity, category } = self;
         warnings::not_one_of("severity", severity.as_deref(), Category::ALL.map(Category::severity));
         warnings::not_one_of("category", category.as_deref(), Category::ALL.map(Category::name));
-        let request =
-            Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
+        let request = Request::messages().query("all", true).maybe("severity", severity).maybe("category", category);
         let request = request.maybe("plain", context.out.is_table().then_some(true));
         let messages = Response::<Page<Message>>::to(request, &context.client.connect()?).await?;
         if !context.out.is_table() {

@@ -202,7 +202,7 @@ impl LicenseCommand {
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
             }
             LicenseCommand::List => {
-                let request = Request::get(["licenses"]).query("all", true);
+                let request = Request::licenses().query("all", true);
                 let all = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
                     context.out.if_empty("no licenses found").either(&all.json, || table(all.items.iter()))
@@ -213,7 +213,7 @@ impl LicenseCommand {
             LicenseCommand::Show { id } => {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
-                let license = Response::<types::License>::to(Request::get(["licenses", &id]), &client).await?;
+                let license = Response::<types::License>::to(Request::license(&id), &client).await?;
                 print_license(context, license.json.clone(), FIELDS.to_vec(), &license.terms)
             }
             LicenseCommand::Remove { id, yes, replay } => {
@@ -233,8 +233,7 @@ impl LicenseCommand {
             LicenseCommand::Text { id } => {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
-                let request = Request::get(["licenses".to_owned(), id, "text".to_owned()]).accept("text/plain");
-                context.out.document(&client.send(request).await?.text())
+                context.out.document(&client.send(Request::license_text(&id)).await?.text())
             }
         }
     }

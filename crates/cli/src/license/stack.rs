@@ -57,10 +57,8 @@ impl StackCommand {
             StackCommand::List => context
                 .out
                 .if_empty("no stacks found")
-                .list(&client.send(Request::get(["stacks"]).query("all", true)).await?.json()?, &COLUMNS),
-            StackCommand::Show { id } => {
-                context.out.one(&client.send(Request::get(["stacks", &id])).await?.json()?, &FIELDS)
-            }
+                .list(&client.send(Request::stacks().query("all", true)).await?.json()?, &COLUMNS),
+            StackCommand::Show { id } => context.out.one(&client.send(Request::stack(&id)).await?.json()?, &FIELDS),
         }
     }
 }

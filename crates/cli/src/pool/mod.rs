@@ -164,7 +164,7 @@ impl PoolCommand {
         match self {
             PoolCommand::List { stack, search } => {
                 warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
-                let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
+                let request = Request::pools().query("all", true).maybe("stack", stack);
                 let pools = search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?;
                 let columns = if context.out.is_table() { &TABLE_COLUMNS } else { &COLUMNS };
                 context.out.if_empty("no pools found").list(&pools, columns)
@@ -238,7 +238,7 @@ async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Fail
 
 /// Shows a pool. Table output also lists its slaves, ordered by usage.
 async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
-    let pool = Response::<Pool>::to(Request::get(["pools", name]), client).await?;
+    let pool = Response::<Pool>::to(Request::pool(name), client).await?;
     context.out.one(&pool.json, &FIELDS)?;
     warnings::stored_literals(&pool.literal_slaves);
     if !context.out.is_table() {
@@ -246,7 +246,7 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
     }
     let mut labels = pool.slave_labels.clone();
     if pool.slaves.iter().any(|slave| slave.ends_with('*')) {
-        let members = client.send(Request::get(["slaves"]).query("pool", name).query("all", true)).await?;
+        let members = client.send(Request::slaves().query("pool", name).query("all", true)).await?;
         labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
     }
     let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave, &0));

@@ -74,7 +74,7 @@ impl Bind {
 
 async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding) {
     let Some(names) = &binding.reservations else { return };
-    let request = Request::get(["source-holders"]).query("source", &binding.source).query("feature", &binding.feature);
+    let request = Request::source_holders().query("source", &binding.source).query("feature", &binding.feature);
     let Ok(page) = client.send(request.query("all", true)).await.and_then(|reply| reply.read::<Page<SourceHolder>>())
     else {
         return;
@@ -93,7 +93,7 @@ async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding)
 /// Returns the reason why a binding cannot grant seats, if there is one and the caller may view the source.
 pub(crate) async fn obstacle(client: &Client, binding: &NewSeatBinding) -> Option<String> {
     let NewSeatBinding { source, feature, spare, .. } = binding;
-    let found: Source = match client.send(Request::get(["sources", source])).await {
+    let found: Source = match client.send(Request::source(source)).await {
         Err(ClientError::Refused { status: 404, .. }) => return Some(format!("no agent has read source {source}")),
         reply => reply.ok()?.read().ok()?,
     };

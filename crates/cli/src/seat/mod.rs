@@ -251,12 +251,12 @@ impl SeatCommand {
             SeatCommand::Bind(bind) => bind.run(context).await,
             SeatCommand::Unbind { name } => bind::unbind(context, &name).await,
             SeatCommand::List => list(context).await,
-            SeatCommand::Show { name } => bind::show(context, &fetch(context, Request::get(["seats", &name])).await?),
+            SeatCommand::Show { name } => bind::show(context, &fetch(context, Request::seat_type(&name)).await?),
             SeatCommand::Sessions { seat_type, holder, state } => {
                 let client = context.client.connect()?;
                 warnings::unknown(&client, Object::SeatType, seat_type.as_deref()).await;
                 warnings::unknown(&client, Object::User, holder.as_deref()).await;
-                let request = Request::get(["sessions"]).query("all", true);
+                let request = Request::sessions().query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
                 out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &session_columns(context))
             }
@@ -283,7 +283,7 @@ impl SeatCommand {
                 Ok(())
             }
             SeatCommand::Queue { name } => {
-                let queue = fetch(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
+                let queue = fetch(context, Request::seat_queue(&name).query("all", true)).await?;
                 let listed = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
                 if queue["total"].as_u64().is_some_and(|total| total > listed as u64) {
                     out.say(&format!(
@@ -301,7 +301,7 @@ impl SeatCommand {
             }
             SeatCommand::Proof { id, nonce, out: file } => {
                 let (client, id) = session(context, id).await?;
-                let request = Request::get(["sessions", &id.to_string(), "proof"]).maybe("nonce", nonce);
+                let request = Request::seat_proof(id).maybe("nonce", nonce);
                 let proof = as_holder(context, &client, request).await?.text() + "\n";
                 file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
             }
@@ -311,7 +311,7 @@ impl SeatCommand {
 }
 
 async fn list(context: &Context) -> Result<(), Failure> {
-    let types = fetch(context, Request::get(["seats"]).query("all", true)).await?;
+    let types = fetch(context, Request::seat_types().query("all", true)).await?;
     context.out.if_empty("no seat types found").list(&types, &bind::columns(context, &types))
 }
 
@@ -328,8 +328,8 @@ fn session_columns(context: &Context) -> [Field; 10] {
 /// The user or group need not exist yet. The seats are blocked regardless, so an unknown name gets a warning.
 async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
     let holder = match principal.split_once(':') {
-        Some(("user", user)) => Request::get(["users", user]),
-        Some(("group", group)) => Request::get(["user-groups", group]),
+        Some(("user", user)) => Request::user(user),
+        Some(("group", group)) => Request::user_group(group),
         _ => return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}"))),
     };
     let client = context.client.connect()?;
@@ -360,7 +360,7 @@ async fn as_holder(context: &Context, client: &Client, request: Request) -> Resu
 
 async fn history(context: &Context, name: &str, period: &PeriodOptions) -> Result<(), Failure> {
     let client = context.client.connect()?;
-    let request = period.add_to(Request::get(["seats", name, "history"]), &client).await?;
+    let request = period.add_to(Request::seat_days(name), &client).await?;
     context.out.if_empty("no seat usage found in this period").list(&client.send(request).await?.json()?, &DAYS)
 }
 

@@ -121,7 +121,7 @@ impl SlaveCommand {
         match self {
             SlaveCommand::List { pool, state, search, limit } => {
                 warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
-                let request = Request::get(["slaves"]).maybe("pool", pool).maybe("state", state);
+                let request = Request::slaves().maybe("pool", pool).maybe("state", state);
                 let request = match limit {
                     Some(limit) => request.query("limit", limit),
                     None => request.query("all", true),
@@ -134,7 +134,7 @@ impl SlaveCommand {
             }
             SlaveCommand::Show { guid } => {
                 let guid = labels::slave(&client, guid).await?;
-                context.out.one(&client.send(Request::get(["slaves", &guid])).await?.json()?, &FIELDS)
+                context.out.one(&client.send(Request::slave(&guid)).await?.json()?, &FIELDS)
             }
             SlaveCommand::Edit { guid, label } => {
                 let guid = labels::slave(&client, guid).await?;

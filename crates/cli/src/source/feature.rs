@@ -43,16 +43,21 @@ pub(crate) struct Selection {
 
 impl Selection {
     pub(crate) async fn features(self, context: &Context) -> Result<(), Failure> {
-        self.list(context, "source-features", "no features found", &FEATURES).await
+        self.list(context, Request::source_features(), "no features found", &FEATURES).await
     }
 
     pub(crate) async fn holders(self, context: &Context) -> Result<(), Failure> {
-        self.list(context, "source-holders", "the last reading lists no holders", &HOLDERS).await
+        self.list(context, Request::source_holders(), "the last reading lists no holders", &HOLDERS).await
     }
 
-    async fn list(self, context: &Context, path: &str, empty: &'static str, columns: &[Field]) -> Result<(), Failure> {
-        let request =
-            Request::get([path]).query("all", true).maybe("feature", self.feature).maybe("source", self.source);
+    async fn list(
+        self,
+        context: &Context,
+        request: Request,
+        empty: &'static str,
+        columns: &[Field],
+    ) -> Result<(), Failure> {
+        let request = request.query("all", true).maybe("feature", self.feature).maybe("source", self.source);
         let reply = context.client.connect()?.send(request.maybe("search", self.search)).await?;
         context.out.if_empty(empty).list(&reply.json()?, columns)
     }

@@ -131,14 +131,14 @@ impl SourceCommand {
         let client = || context.client.connect();
         match self {
             SourceCommand::List { search } => {
-                let request = Request::get(["sources"]).query("all", true);
+                let request = Request::sources().query("all", true);
                 context
                     .out
                     .if_empty("no sources found")
                     .list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
             }
             SourceCommand::Licenses => {
-                let request = Request::get(["source-licenses"]).query("all", true);
+                let request = Request::source_licenses().query("all", true);
                 let all = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
                 if context.out.is_table() {
                     context.out.if_empty("no source licenses found").either(&all.json, || watched(&all.items))
@@ -149,13 +149,13 @@ impl SourceCommand {
             SourceCommand::Features(selection) => selection.features(context).await,
             SourceCommand::Holders(selection) => selection.holders(context).await,
             SourceCommand::Show { name } => {
-                let one = Response::<Source>::to(Request::get(["sources", &name]), &client()?).await?;
+                let one = Response::<Source>::to(Request::source(&name), &client()?).await?;
                 context.out.either(&one.json, || {
                     print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters, one.verdict.as_ref())
                 })
             }
             SourceCommand::History { name, meter, period } => {
-                let request = Request::get(["sources", &name, "days"]).maybe("meter", meter);
+                let request = Request::source_days(&name).maybe("meter", meter);
                 let client = client()?;
                 let days = Response::<Page<SourceDay>>::to(period.add_to(request, &client).await?, &client).await?;
                 if !context.out.is_table() {

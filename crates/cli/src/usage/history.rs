@@ -79,14 +79,14 @@ const TOP: [Field; 8] = [
 ];
 
 impl Grouping {
-    async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
+    async fn add_to(self, request: Request, client: &Client) -> Result<Request, Failure> {
         // An older node would ignore the pool and return the usage of all pools.
         if self.pool.is_some() && !counts_usage_by_pool(client).await? {
             return Err(Failure::refused("--pool requires a cluster upgraded to rules version 7")
                 .hint("see quartermaster cluster upgrade"));
         }
         let by = self.by.to_possible_value();
-        Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
+        Ok(request.maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
     }
 }
 
@@ -102,8 +102,8 @@ impl History {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
         if let Some(limit) = self.top {
-            let request =
-                self.grouping.request(&client, "top").await?.maybe("day", self.period.to).query("limit", limit);
+            let request = self.grouping.add_to(Request::usage_top(), &client).await?;
+            let request = request.maybe("day", self.period.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
             let over = top.quota_bytes.filter(|_| top.over == Some(true));
             let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes)));
@@ -113,7 +113,7 @@ impl History {
             return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
         }
 
-        let request = self.period.add_to(self.grouping.request(&client, "days").await?, &client).await?;
+        let request = self.period.add_to(self.grouping.add_to(Request::usage_days(), &client).await?, &client).await?;
         let history = Response::<UsageHistory>::to(request, &client).await?;
         if self.period.has_start() {
             say_if_not_kept(history.from, history.kept_from);
@@ -133,7 +133,7 @@ impl History {
 impl Changes {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
-        let request = self.grouping.request(&client, "changes").await?.maybe("day", self.day);
+        let request = self.grouping.add_to(Request::usage_changes(), &client).await?.maybe("day", self.day);
         let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
         out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));

@@ -113,8 +113,7 @@ impl UsageCommand {
             UsageCommand::Headroom(headroom) => headroom.run(context).await,
             UsageCommand::History(history) => history.run(context).await,
             UsageCommand::Hours => {
-                let hours =
-                    Response::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
+                let hours = Response::<UsageHours>::to(Request::usage_hours(), &context.client.connect()?).await?;
                 context
                     .out
                     .if_empty("no usage found")

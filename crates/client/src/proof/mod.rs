@@ -207,7 +207,7 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn seat_proof(&self, seat: u64, nonce: &str) -> Result<Vec<u8>, ClientError> {
-        let request = Request::get(["sessions", &seat.to_string(), "proof"]).query("nonce", nonce);
+        let request = Request::seat_proof(seat).query("nonce", nonce);
         Ok(self.send(request).await?.body.into())
     }
 }

@@ -1,5 +1,6 @@
 //! The client's request and response types.
 
+mod reads;
 mod writes;
 
 use std::fmt;

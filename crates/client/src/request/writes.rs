@@ -6,16 +6,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde_json::json;
 
 use crate::types::{
-    BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group, GroupLinks,
-    IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment,
-    NewChoice, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewTicket,
-    NewToken, NewUser, NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup,
-    Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, Ticket, TokenAnswer,
-    TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
+    AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group,
+    GroupLinks, IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves,
+    NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding,
+    NewTicket, NewToken, NewUser, NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights,
+    SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges,
+    SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
 };
-use crate::{Client, ClientError, Request};
+use crate::{Client, ClientError, Report, Request};
 
 macro_rules! writes {
     ($($(#[$doc:meta])* fn $name:ident($($arg:ident: $type:ty),*) $(-> $response:ty)? $request:block)*) => {
@@ -208,6 +209,11 @@ writes! {
         Request::delete(["pools", pool, "opening"])
     }
 
+    /// Reports an agent's problems and the gates that it enforces.
+    fn check_in_agent(check_in: &AgentCheckIn) {
+        Request::post(["agents"]).json(check_in)
+    }
+
     /// Forgets the agents on a host.
     fn forget_agents(host: &str) {
         Request::delete(["agents", host])
@@ -231,6 +237,11 @@ writes! {
     /// Forgets a slave that will not report again.
     fn forget_slave(guid: &str) {
         Request::delete(["slaves", guid])
+    }
+
+    /// Submits the licenses and usage that were read from a source.
+    fn report_source(name: &str, reading: &SourceReading) {
+        Request::post(["sources", name, "readings"]).json(reading)
     }
 
     /// Forgets a source and its history.
@@ -347,5 +358,14 @@ writes! {
     /// Sets cluster time from the clocks of a majority of the nodes, even if that moves it backwards.
     fn set_cluster_time() -> Cluster {
         Request::post(["cluster", "time"])
+    }
+}
+
+// `Client::report` checks the response against the reports, so the table cannot generate it.
+impl Request {
+    /// Returns the request that [`Client::report`] sends.
+    #[must_use]
+    pub fn report(reports: &[Report]) -> Request {
+        Request::post(["usage"]).json(&json!({ "reports": reports }))
     }
 }

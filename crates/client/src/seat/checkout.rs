@@ -267,7 +267,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         };
 
         // Poll with reads, because each refused checkout would add a record to the journal.
-        let list = Request::get(["sessions"]).query("type", product).query(filter, value).query("limit", limit);
+        let list = Request::sessions().query("type", product).query(filter, value).query("limit", limit);
         let mut pause = backoff;
         let started = Instant::now();
         loop {

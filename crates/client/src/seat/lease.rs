@@ -87,8 +87,7 @@ impl Lease {
             rejection: None,
         };
         let begin = async {
-            let known =
-                send_with_cluster_id(&lease.holder.with_timeout(lease.length / 5), Request::get(["whoami"])).await;
+            let known = send_with_cluster_id(&lease.holder.with_timeout(lease.length / 5), Request::whoami()).await;
             lease.cluster = known.ok().and_then(|(_, cluster)| cluster);
             lease.prove(FOREVER).await
         };
@@ -212,12 +211,10 @@ impl Lease {
             }
         }
         let user = self.user.with_timeout(timeout);
-        let (_, cluster) = send_with_cluster_id(&user, Request::get(["whoami"])).await?;
+        let (_, cluster) = send_with_cluster_id(&user, Request::whoami()).await?;
         if cluster.zip(self.cluster.as_ref()).is_some_and(|(now, before)| now != *before) {
             // After a restore, the id may belong to somebody else's seat.
-            let found =
-                user.send(Request::get(["sessions", &id.to_string()])).await.and_then(|reply| reply.read::<Seat>());
-            match found {
+            match user.session(id).await {
                 Ok(found) if found.since == self.seat.since && found.client == self.seat.client => {}
                 Err(error) if !has_ended(&error) => return Err(error),
                 _ => return Ok(None),
