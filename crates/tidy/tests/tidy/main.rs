@@ -4,6 +4,7 @@
 //! Each check is a function from text to violations, so that a test can show that it fails on a bad snippet.
 
 mod docs;
+mod idioms;
 mod imports;
 mod source;
 mod style;
