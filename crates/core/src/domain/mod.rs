@@ -21,6 +21,7 @@ pub mod fair_use;
 pub mod gate;
 pub mod job;
 pub mod license;
+mod limits;
 pub mod name;
 pub mod pool;
 pub mod refusal;
@@ -70,7 +71,7 @@ fn decide_command<'a>(
         Command::ChangeSettings { settings, schedule } => {
             cluster::backup::change(state, settings, schedule.unwrap_or_default())
         }
-        Command::AdoptRules { rules } => cluster::adopt(state, *rules),
+        Command::AdoptRules { rules } => cluster::legacy::adopt(state, *rules),
         Command::TrustKey(key) => license::issuer_key::trust(state, key),
         Command::DistrustKey { key } => license::issuer_key::distrust(state, key),
         Command::InstallLicense { license, replaced: None } => license::install(state, license),

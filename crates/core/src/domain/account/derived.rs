@@ -85,9 +85,9 @@ impl Derived {
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
         match entry {
-            Entry::Login(token, login) => self.logins.extend([(token, login)]),
-            Entry::Asker(seat, asker) => self.askers.extend([(seat, asker)]),
-            Entry::Source(token, source) => self.sources.extend([(token, source)]),
+            Entry::Login(token, login) => _ = self.logins.insert(token, login),
+            Entry::Asker(seat, asker) => _ = self.askers.insert(seat, asker),
+            Entry::Source(token, source) => _ = self.sources.insert(token, source),
         }
     }
 
@@ -241,7 +241,9 @@ pub(in crate::domain) fn track(state: &mut State, record: &Record) {
     let is_person = state.accounts.oidc.person(&record.actor.user).is_some();
     let source = token_of(state, record.actor.credential).map(|token| (token.id, token.kind));
     let derived = &mut state.accounts.derived;
-    if let (Some((login, TokenKind::Job)), Some((seat, seat_type))) = (source, new_seat) {
+    if let Some((login, TokenKind::Job)) = source
+        && let Some((seat, seat_type)) = new_seat
+    {
         derived.seat_asked(login, seat, seat_type);
     }
 

@@ -58,7 +58,8 @@ impl Locks {
     #[must_use]
     pub fn get(&self, user: &Name, address: &Name) -> Option<Moment> {
         let lock = (user.clone(), address.clone());
-        self.ends.get(&lock).copied().filter(|_| self.holds(&lock))
+        let ends = *self.ends.get(&lock)?;
+        self.holds(&lock).then_some(ends)
     }
 
     /// Returns true if the user has not been unlocked since the lockout began.

@@ -24,6 +24,7 @@ use user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 use super::command::Intent;
 use super::engine::deduplication;
 use super::event::Event;
+use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::rules::Rules;
@@ -236,9 +237,11 @@ fn edit_user(
     // Enabling a user also ends their logins, because they may have been disabled under older rules.
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
-    events.extend(end_logins(state, name, None).filter(|_| ends_logins));
-    if ends_logins && state.rules.tracks_access() {
-        events.extend(end_waiting(state, name, |_| true));
+    if ends_logins {
+        events.extend(end_logins(state, name, None));
+        if state.rules.tracks_access() {
+            events.extend(end_waiting(state, name, |_| true));
+        }
     }
     check_managed_after(state, &events, name)?;
     Ok(events)
@@ -379,12 +382,12 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
     if state.accounts.tokens.count_of(request.user) >= MAX_TOKENS_PER_USER {
         let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
-        let oldest =
-            oldest.filter(|_| request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens());
-        let Some(oldest) = oldest else {
+        let may_evict = request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens();
+        if may_evict && let Some(oldest) = oldest {
+            events.push(Event::TokensEnded { ids: vec![oldest.id] });
+        } else {
             return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 });
-        };
-        events.push(Event::TokensEnded { ids: vec![oldest.id] });
+        }
     }
     let token = Token {
         id: state.accounts.next_token,
@@ -413,10 +416,10 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
     // Anybody can trigger lockouts for nonexistent users, so leave room for those that protect real accounts.
-    let max = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
-        MAX_LOCKOUTS / 2
-    } else {
+    let max = if state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS
+    } else {
+        Limits::of(state.rules).lockouts_for_unknown_users
     };
     if !known && state.accounts.locks.len() >= max {
         return Err(Refusal::TooMany { what: "lock-outs".into(), limit: max as u64 });

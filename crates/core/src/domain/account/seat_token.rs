@@ -17,7 +17,11 @@ pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right:
 /// Returns the seat to which a credential is limited. Always `None` before rules version 7.
 #[must_use]
 pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
-    let id = session_of(state, credential).filter(|_| state.rules.limits_seat_tokens())?;
+    if !state.rules.limits_seat_tokens() {
+        return None;
+    }
+
+    let id = session_of(state, credential)?;
     state.seats.sessions.get(&id).map(AsRef::as_ref)
 }
 

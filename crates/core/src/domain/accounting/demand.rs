@@ -79,11 +79,6 @@ pub fn today(state: &State) -> Option<DayDemand> {
     Some(day)
 }
 
-/// Starts measuring in the middle of a day.
-pub(in crate::domain) fn adopt(state: &mut State) {
-    state.accounting.open_demand = Some(Arc::default());
-}
-
 /// Archives the current day, and starts the next.
 pub(in crate::domain) fn close_day(state: &mut State) {
     let Some(day) = today(state) else { return };

@@ -2,6 +2,7 @@
 
 pub mod adjustment;
 pub mod demand;
+pub(super) mod legacy;
 pub mod lost;
 pub mod seats;
 pub mod volume;

@@ -79,7 +79,7 @@ impl SeatTime {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::domain) struct OpenDay {
     since: Moment,
-    is_partial: bool,
+    pub(super) is_partial: bool,
     /// For each type, the number of held seats and the time at which that number last changed.
     held: Map<Name, (u64, Moment)>,
     /// Milliseconds by type and number of held seats, up to the last change.
@@ -93,7 +93,7 @@ pub(in crate::domain) struct OpenDay {
 }
 
 impl OpenDay {
-    fn new(state: &State, unit: Unit, since: Moment) -> OpenDay {
+    pub(super) fn new(state: &State, unit: Unit, since: Moment) -> OpenDay {
         let mut open = OpenDay { since, ..OpenDay::default() };
         for session in state.seats.sessions.values() {
             open.change(&session.seat_type, since, signed(unit.of(state, session)));
@@ -161,7 +161,9 @@ impl OpenDay {
         let mut groups: BTreeMap<(&Name, Vec<Name>), u64> = BTreeMap::new();
         for ((seat_type, user), ms) in users.into_iter().filter(|(_, ms)| *ms > 0) {
             types.entry(seat_type.clone()).or_default().users.push((user.clone(), ms));
-            let former = self.former_groups.get(user).filter(|_| !state.accounts.users.contains_key(user));
+
+            // A deleted user may have been created again, in which case the current groups count.
+            let former = if state.accounts.users.contains_key(user) { None } else { self.former_groups.get(user) };
             let sum = groups.entry((seat_type, former.cloned().unwrap_or_else(|| groups_of(state, user)))).or_default();
             *sum = sum.saturating_add(ms);
         }
@@ -195,12 +197,6 @@ fn expired_by(state: &State, at: Moment) -> impl Iterator<Item = &Arc<Session>> 
 pub fn today(state: &State, unit: Unit) -> Option<SeatTime> {
     let open = OpenDay::clone(state.accounting.open[unit as usize].as_ref()?);
     Some(open.finish(state, unit, state.now.min(state.calendar.ends)))
-}
-
-/// Starts measuring a unit.
-pub(in crate::domain) fn adopt(state: &mut State, unit: Unit) {
-    let open = OpenDay { is_partial: state.seats.last > 0, ..OpenDay::new(state, unit, state.now) };
-    state.accounting.open[unit as usize] = Some(Arc::new(open));
 }
 
 /// Measures the effect of an event. Must be called before the event is applied to the seats.

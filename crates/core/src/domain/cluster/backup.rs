@@ -62,8 +62,10 @@ impl Backups {
     /// Returns the last record that is contained in every kept backup, or `None` until `keep` backups have been made.
     #[must_use]
     pub fn covered(&self) -> Option<u64> {
-        let full = self.kept.len() >= self.keep.min(MAX_REMEMBERED) as usize;
-        self.kept.first().filter(|_| full).map(|(seq, _)| *seq)
+        if self.kept.len() < self.keep.min(MAX_REMEMBERED) as usize {
+            return None;
+        }
+        self.kept.first().map(|(seq, _)| *seq)
     }
 
     /// Returns when the last verified backup ended. If there is a schedule, only scheduled backups count. Times after
@@ -80,7 +82,8 @@ impl Backups {
     /// Adjusts the times of all backups after cluster time was set back.
     pub(super) fn redate(&mut self, date: impl Fn(Moment) -> Moment) {
         for backup in [&mut self.last, &mut self.last_scheduled, &mut self.good].into_iter().flatten() {
-            (backup.began, backup.ended) = (date(backup.began), date(backup.ended));
+            backup.began = date(backup.began);
+            backup.ended = date(backup.ended);
         }
         for (_, at) in self.kept.iter_mut().chain(&mut self.running) {
             *at = date(*at);
@@ -183,7 +186,10 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &BackupEvent) {
     let now = state.now;
     let backups = Arc::make_mut(&mut state.backups);
     match event {
-        BackupEvent::Scheduled { every_ms, keep } => (backups.every_ms, backups.keep) = (*every_ms, *keep),
+        BackupEvent::Scheduled { every_ms, keep } => {
+            backups.every_ms = *every_ms;
+            backups.keep = *keep;
+        }
         BackupEvent::Began { node } => backups.running = Some((*node, now)),
         BackupEvent::Ended(backup) => {
             if backup.scheduled {

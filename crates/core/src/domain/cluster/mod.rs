@@ -1,13 +1,12 @@
 //! Creation of a cluster: its settings, built-in roles, first node and first administrator.
 
 pub mod backup;
+pub(super) mod legacy;
 pub mod node;
 pub mod policy;
 pub mod restore;
 pub mod settings;
 pub mod time;
-
-use std::sync::Arc;
 
 use node::NodeAddress;
 use serde::{Deserialize, Serialize};
@@ -15,17 +14,13 @@ use settings::Settings;
 
 use super::account::check_password;
 use super::account::user::{Right, User};
-use super::accounting;
 use super::command::Command;
 use super::event::Event;
-use super::license::{self, BuiltinGrant};
+use super::license::BuiltinGrant;
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
-use super::rules::Rules;
-use super::seat::{cover, history};
 use super::state::{FIRST_RULES, NEWEST_RULES, State};
 use super::time::{Calendar, Stamp};
-use super::usage::day;
 
 /// The first command of every log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,42 +132,11 @@ pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
         return vec![];
     }
     let mut events = vec![Event::RulesAdopted { rules }];
-    if rules.backfills_final_totals() && !state.rules.backfills_final_totals() {
-        events.extend(day::backfill_final_totals(state));
-    }
+    events.extend(legacy::backfill(state, rules));
     events
 }
 
 pub(super) fn upgraded(state: &mut State, rules: u32) {
     let before = std::mem::replace(&mut state.rules, rules);
-    if rules.covers_last_day() && !before.covers_last_day() {
-        license::cover_last_days(state);
-    }
-    if rules.has_exact_seat_history() && !before.has_exact_seat_history() {
-        history::carry_over(state);
-    }
-    if rules.keeps_accounting() && !before.keeps_accounting() {
-        accounting::seats::adopt(state, accounting::seats::Unit::Seats);
-    }
-    if rules.records_demand() && !before.records_demand() {
-        accounting::seats::adopt(state, accounting::seats::Unit::Workers);
-        accounting::demand::adopt(state);
-    }
-    if rules.has_covers() && !before.has_covers() {
-        cover::adopt(state);
-    }
-    if rules.needs_seat_evidence() && !before.needs_seat_evidence() {
-        super::seat::evidence::adopt(state);
-    }
-    if rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients() {
-        Arc::make_mut(&mut state.seats).adopt_rules(rules);
-    }
-}
-
-/// Decides [`Command::AdoptRules`] as the first release does: only the rules that it already has are accepted.
-pub(super) fn adopt(state: &State, rules: u32) -> Result<Vec<Event>, Refusal> {
-    if rules == state.rules && rules == FIRST_RULES {
-        return Ok(vec![]);
-    }
-    Err(Refusal::RulesUnknown { asked: rules, current: state.rules, newest: FIRST_RULES })
+    legacy::migrate(state, before);
 }

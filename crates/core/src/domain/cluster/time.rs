@@ -213,7 +213,8 @@ fn seats_back(state: &mut State, back: Back) {
     }
     let extended_at = seats.outages.last.map_or(Moment(0), |outage| outage.ended);
     if let Some(outage) = &mut seats.outages.last {
-        (outage.began, outage.ended) = (back.moment(outage.began), back.moment(outage.ended));
+        outage.began = back.moment(outage.began);
+        outage.ended = back.moment(outage.ended);
     }
     for id in names(&seats.sessions) {
         let extended_at = if seats.outages.silent.contains(&id) { extended_at } else { Moment(0) };

@@ -7,6 +7,7 @@ use super::replies::KeyReply;
 use crate::domain::account::user::UserCommand;
 use crate::domain::command::{Class, Command, Intent, IntentId};
 use crate::domain::event::Event;
+use crate::domain::limits::Limits;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
@@ -17,13 +18,13 @@ use crate::domain::state::State;
 /// How long an intent's id is remembered. This is longer than any node keeps retrying a proposal.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
 /// Maximum number of remembered intents, which is enough for ten minutes at 100 audit records per second.
-pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
-/// Since rules version 8, intents younger than this are kept even if the table exceeds [`MAX_INTENTS_BEFORE_RULES_8`].
+pub const MAX_INTENTS: usize = 65_536;
+/// Since rules version 8, intents younger than this are kept even if the table exceeds [`MAX_INTENTS`].
 /// Otherwise, a flood of requests from one account could cause another account's request to be executed twice. The
 /// value is three times the default request timeout.
 const RECENT_INTENT_MS: u64 = 15_000;
 /// Maximum number of remembered intents, including those younger than `RECENT_INTENT_MS`.
-pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
+pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS;
 /// How long an idempotency key is remembered. One day is the usual convention for HTTP APIs.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
 /// Maximum number of idempotency keys per account. This many keys take about 20 MB. Before rules version 8, the limit
@@ -137,24 +138,22 @@ fn is_final(refusal: &Refusal) -> bool {
 /// long idle period is not slow.
 pub(in crate::domain) fn trim(state: &mut State) {
     let now = state.now;
-    let has_account_limits = state.rules.has_account_limits();
+    let limits = Limits::of(state.rules);
 
-    let max_recent = if has_account_limits { MAX_RECENT_INTENTS } else { MAX_INTENTS_BEFORE_RULES_8 };
     let intents = &mut state.replies.intents;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
-        let max = if at.plus_ms(RECENT_INTENT_MS) >= now { max_recent } else { MAX_INTENTS_BEFORE_RULES_8 };
+        let max = if at.plus_ms(RECENT_INTENT_MS) >= now { limits.recent_intents } else { MAX_INTENTS };
         if intents.len() <= max && at.plus_ms(INTENT_MEMORY_MS) >= now {
             break;
         }
         intents.remove_oldest();
     }
 
-    let max_keys = if has_account_limits { MAX_KEYS } else { MAX_KEYS_PER_ACCOUNT };
     let keys = &mut state.replies.keys;
     for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = keys.oldest() else { break };
-        if keys.len() <= max_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
+        if keys.len() <= limits.idempotency_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
             break;
         }
         keys.remove_oldest();

@@ -18,6 +18,7 @@ use super::account::user::Right;
 use super::command::{Class, CommandKind, Intent};
 use super::engine::record::{Outcome, Record};
 use super::event::Event;
+use super::limits::Limits;
 use super::name::{Map, Name, SlaveId};
 use super::refusal::Refusal;
 use super::rules::Rules;
@@ -128,11 +129,11 @@ impl FairUse {
     /// Loads one of the [`FairUse::entries`].
     pub fn load(&mut self, entry: Entry) {
         match entry {
-            Entry::Account(user, spent) => self.accounts.extend([(user, spent)]),
-            Entry::Repeats(key, count) => self.repeats.extend([(key, count)]),
+            Entry::Account(user, spent) => _ = self.accounts.insert(user, spent),
+            Entry::Repeats(key, count) => _ = self.repeats.insert(key, count),
             Entry::Unlisted(count) => drop(self.unlisted.insert(count.key(), count)),
             Entry::Hour(hour) => self.hour = hour,
-            Entry::Ids(key, count) => self.ids.extend([(key, count)]),
+            Entry::Ids(key, count) => _ = self.ids.insert(key, count),
         }
     }
 
@@ -167,8 +168,8 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     }
     let most = if reports_for_many_slaves(state, user) {
         MAX_FLEET_JOURNAL_BYTES
-    } else if state.rules.allows_job_arrays() && has_right(state, user, Right::TakeSeats) {
-        MAX_SEAT_JOURNAL_BYTES
+    } else if has_right(state, user, Right::TakeSeats) {
+        Limits::of(state.rules).seat_journal_bytes
     } else {
         MAX_JOURNAL_BYTES
     };
@@ -229,7 +230,8 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: rep
     let Outcome::Done(events) = &record.outcome else { return };
     for event in events {
         if let Event::DayClosed(_) = event {
-            (state.fair_use.accounts, state.fair_use.repeats) = (Map::new(), Map::new());
+            state.fair_use.accounts = Map::new();
+            state.fair_use.repeats = Map::new();
         } else if let Event::UserUnlocked { name } | Event::UserDeleted { name } = event {
             state.fair_use.accounts.remove(name);
         }

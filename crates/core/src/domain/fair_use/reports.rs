@@ -129,8 +129,11 @@ impl<'s, 'a> Admission<'s, 'a> {
     fn admit_id(&mut self, slave: &'a str) -> Result<(), ReportRefusal> {
         let counts = &self.state.fair_use;
         let stored = |slave: &str| {
-            let count = counts.ids.get(&(self.user.clone(), SlaveId::from(slave)));
-            count.filter(|_| counts.hour == self.state.now.0 / HOUR_MS).copied().unwrap_or(0)
+            // The counts of another hour stay in the state until they are next updated.
+            if counts.hour != self.state.now.0 / HOUR_MS {
+                return 0;
+            }
+            counts.ids.get(&(self.user.clone(), SlaveId::from(slave))).copied().unwrap_or(0)
         };
         let total = *self.ids.entry("").or_insert_with(|| stored(""));
         let own = self.ids.entry(slave).or_insert_with(|| stored(slave));
@@ -193,7 +196,8 @@ fn count_ids(state: &mut State, user: &Name, slave: &str, ids: u32) {
     let counts = &mut state.fair_use;
     let hour = state.now.0 / HOUR_MS;
     if counts.hour != hour {
-        (counts.hour, counts.ids) = (hour, Map::new());
+        counts.hour = hour;
+        counts.ids = Map::new();
     }
     *counts.ids.entry((user.clone(), slave.into())).or_default() += ids;
 }

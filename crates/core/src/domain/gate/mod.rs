@@ -141,8 +141,8 @@ impl Gates {
     pub(super) fn load(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             match entry {
-                Entry::Policy(pool, policy) => self.policies.extend([(pool, policy)]),
-                Entry::Opening(pool, until) => self.openings.extend([(pool, until)]),
+                Entry::Policy(pool, policy) => _ = self.policies.insert(pool, policy),
+                Entry::Opening(pool, until) => _ = self.openings.insert(pool, until),
                 Entry::Agent(key, agent) => self.agents.insert(key, agent),
                 Entry::Enforced(key, pools) => self.today.set(&key, pools),
                 Entry::Recorded(pool, recorded) => self.today.set_recorded(pool, recorded),

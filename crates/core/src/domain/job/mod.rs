@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, Credential};
 use super::event::Event;
+use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
 use super::state::State;
@@ -192,7 +192,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
             limit: MAX_JOBS_PER_SESSION as u64,
         });
     }
-    let most = if state.rules.has_account_limits() { MAX_JOBS } else { MAX_JOBS_PER_ACCOUNT };
+    let most = Limits::of(state.rules).jobs;
     if jobs.jobs.len() >= most {
         return Err(Refusal::TooMany { what: "work".into(), limit: most as u64 });
     }

@@ -162,7 +162,11 @@ fn check_signed(state: &State, license: &License, acknowledged: bool) -> Result<
         return Err(Refusal::SignedBasicRefused);
     }
     time?;
-    let Some(before) = in_force(state, Format::Elastic).filter(|_| !acknowledged) else { return Ok(()) };
+    if acknowledged {
+        return Ok(());
+    }
+
+    let Some(before) = in_force(state, Format::Elastic) else { return Ok(()) };
     let older = before.key.is_some() && before.created > license.created;
     if older || is_downgrade(&before.kind, &license.kind) {
         return Err(Refusal::NeedsAcknowledgement { from: before.kind.clone(), to: license.kind.clone(), older });

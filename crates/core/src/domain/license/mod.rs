@@ -7,6 +7,7 @@ pub(super) mod builtin;
 pub mod entitlement;
 pub mod in_force;
 pub mod issuer_key;
+pub(super) mod legacy;
 pub mod outlook;
 pub mod program;
 pub(super) mod replacement;
@@ -28,6 +29,7 @@ use term::{IssueOrder, LevelLimit};
 use super::account::license::{self, AccountGrant};
 use super::event::Event;
 use super::job::limits::SeatLimits;
+use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
 use super::rules::Rules;
@@ -189,8 +191,7 @@ pub const MAX_LICENSES: usize = 1_000;
 /// Maximum length of a document, in bytes.
 pub const MAX_LICENSE_BYTES: usize = 256 << 10;
 /// Maximum number of terms in a license.
-const MAX_TERMS: usize = 64;
-const MAX_TERMS_BEFORE_RULES_7: usize = 16;
+pub(super) const MAX_TERMS: usize = 64;
 /// Maximum number of features, and of sourcetypes, in a term.
 pub(super) const MAX_NAMES_PER_TERM: usize = 1_000;
 /// Maximum length of the warning window, in days: a leap year.
@@ -287,15 +288,15 @@ pub(super) fn check_not_expired(state: &State, license: &License) -> Result<(), 
 /// Checks a license, and returns it as it will be stored. Its key must be trusted, it must not be revoked, and its
 /// terms must be valid.
 pub(super) fn checked(state: &State, license: &License) -> Result<License, Refusal> {
-    let key = license.key.clone().filter(|_| license.format != Format::Builtin).unwrap_or_default();
+    // Built-in licenses are granted, never signed, so no key can vouch for one.
+    let key = if license.format == Format::Builtin { Name::default() } else { license.key.clone().unwrap_or_default() };
     let Some(trusted) = state.licensing.keys.get(&key) else { return Err(Refusal::NoSuchKey { key }) };
     if let Some(since) = trusted.distrusted {
         return Err(Refusal::KeyDistrusted { key, since });
     }
     revocation::check(state, license)?;
     check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
-    let terms = if state.rules.has_extended_licenses() { MAX_TERMS } else { MAX_TERMS_BEFORE_RULES_7 };
-    check_range("terms", license.terms.len() as u64, 0, terms as u64)?;
+    check_range("terms", license.terms.len() as u64, 0, Limits::of(state.rules).terms_per_license as u64)?;
     for (what, text) in
         [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
     {
@@ -388,21 +389,6 @@ pub(super) fn schedule(state: &mut State, license: &License) {
     if license.expires != NEVER && !license.expired {
         state.licensing.deadlines.insert((license.ends(state), license.id));
     }
-}
-
-/// Extends the installed licenses to their bridged second and their last day, when rules version 7 are adopted.
-pub(super) fn cover_last_days(state: &mut State) {
-    for (id, license) in state.licensing.licenses.clone() {
-        let ends = license.ends(state);
-        if state.licensing.deadlines.remove(&(license.expires, id)).is_some() {
-            state.licensing.deadlines.insert((ends, id));
-        } else if license.expired && ends > state.now {
-            state.licensing.deadlines.insert((ends, id));
-            state.licensing.licenses.insert(id, Arc::new(License { expired: false, ..License::clone(&license) }));
-            refresh(state, &license);
-        }
-    }
-    stack::refresh_quotas(state);
 }
 
 /// Recomputes the stacks and the seat types that a license adds to.

@@ -21,7 +21,8 @@ pub fn as_of(state: &State, at: Moment) -> State {
     // Move past any bridged second, and start a new day, so that expired licenses no longer count.
     let at = end_of(at);
     let mut then = State { now: at, ..state.clone() };
-    (then.calendar.starts[0], then.calendar.ends) = (at, NEVER);
+    then.calendar.starts[0] = at;
+    then.calendar.ends = NEVER;
     while let Some(events) = due(&then, at, at) {
         events.iter().for_each(|event| evolve(&mut then, event));
     }

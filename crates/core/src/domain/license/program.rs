@@ -5,10 +5,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Format, License, LicenseStatus, MAX_TERMS_BEFORE_RULES_7, Term};
+use super::{Format, License, LicenseStatus, Term};
 use crate::codec::sha256::Hash;
+use crate::domain::limits::Limits;
 use crate::domain::name::Name;
-use crate::domain::state::State;
+use crate::domain::state::{FIRST_RULES, State};
 use crate::domain::time::Moment;
 
 /// Maximum number of sites of one license.
@@ -45,14 +46,18 @@ impl License {
     /// another's license.
     #[must_use]
     pub fn series(&self) -> Option<Name> {
-        let key = self.key.as_ref().filter(|_| self.format == Format::Native)?;
+        if self.format != Format::Native {
+            return None;
+        }
+
+        let key = self.key.as_ref()?;
         Some(format!("{key}/{}", self.issue).into())
     }
 
     /// Returns true if nodes without rules version 7 would decode or decide this license differently.
     #[must_use]
     pub fn needs_rules_7(&self) -> bool {
-        self.program().is_some() || self.is_numbered() || self.terms.len() > MAX_TERMS_BEFORE_RULES_7
+        self.program().is_some() || self.is_numbered() || self.terms.len() > Limits::of(FIRST_RULES).terms_per_license
     }
 }
 

@@ -19,8 +19,11 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
         return Err(Refusal::LicenseRevoked { license: license.id });
     }
     // A native license without a number is revision 0 of its series.
-    let unnumbered = license.series().filter(|_| state.rules.has_extended_licenses() && !license.is_numbered());
-    if let Some(newest) = unnumbered.and_then(|series| state.licensing.issues.get(&(license.format, series))) {
+    if state.rules.has_extended_licenses()
+        && !license.is_numbered()
+        && let Some(series) = license.series()
+        && let Some(newest) = state.licensing.issues.get(&(license.format, series))
+    {
         return Err(Refusal::LicenseSuperseded { number: 0, newest: *newest });
     }
     for (series, number) in issues(license) {
@@ -48,7 +51,7 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
     let mine: Vec<_> = issues(license).collect();
     // A later revision cannot be present at this point. A revision that was signed twice must not count twice.
-    let own_series = license.series().filter(|_| state.rules.has_extended_licenses() && license.is_numbered());
+    let own_series = if state.rules.has_extended_licenses() && license.is_numbered() { license.series() } else { None };
     let below = |other: &License| {
         if own_series.is_some() {
             return other.id != license.id && other.issue == license.issue && other.series() == own_series;

@@ -177,7 +177,9 @@ impl Members {
 
     /// Adds a GUID or a pattern. A pattern replaces the GUID that is written the same way.
     fn add(&mut self, state: &State, member: SlaveId) {
-        if let Some(literal) = pattern::literal_of(&member).filter(|_| state.rules.has_slave_patterns()) {
+        if state.rules.has_slave_patterns()
+            && let Some(literal) = pattern::literal_of(&member)
+        {
             self.named.remove(&literal);
         }
         self.named.insert(member);
@@ -323,7 +325,8 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
     let target = editable(state, &request.pool)?;
     check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
     let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
-    let (mut sources, mut members) = (BTreeMap::<&Name, Members>::new(), target.members.clone());
+    let mut sources = BTreeMap::<&Name, Members>::new();
+    let mut members = target.members.clone();
     for asked in &request.slaves {
         let id = pattern::entered(state, asked).ok().filter(|id| is_movable(state, id));
         let id = id.ok_or_else(|| Refusal::NoSuchSlave { slave: shortened(asked) })?;
@@ -359,12 +362,15 @@ fn listings<'a>(state: &'a State, member: &SlaveId) -> impl Iterator<Item = (&'a
 
 /// Returns true if a pool lists a stored name, or if it matches a slave that has reported. `*` cannot be moved.
 fn is_movable(state: &State, member: &SlaveId) -> bool {
-    let Some(prefix) = pattern::prefix(member).filter(|_| state.rules.has_slave_patterns()) else {
-        return state.slaves.contains_key(member) || state.pools.by_slave.contains_key(member);
-    };
-    let first = state.slaves.range(Bound::Included(prefix), Bound::Unbounded).next();
-    let has_reported = first.is_some_and(|slave| slave.id.starts_with(prefix));
-    !prefix.is_empty() && (has_reported || listings(state, member).next().is_some())
+    if state.rules.has_slave_patterns()
+        && let Some(prefix) = pattern::prefix(member)
+    {
+        let first = state.slaves.range(Bound::Included(prefix), Bound::Unbounded).next();
+        let has_reported = first.is_some_and(|slave| slave.id.starts_with(prefix));
+        return !prefix.is_empty() && (has_reported || listings(state, member).next().is_some());
+    }
+
+    state.slaves.contains_key(member) || state.pools.by_slave.contains_key(member)
 }
 
 /// Deletes a pool; its usage stays in the totals of the days.

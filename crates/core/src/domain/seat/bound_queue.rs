@@ -42,7 +42,11 @@ pub fn capacity<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Fn(&[Principa
 pub fn first_of_each_size<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Iterator<Item = &'a QueueEntry> {
     let from = move |size: u64| {
         let (name, .., id) = seats.queue_by_size.get_next(&(seat_type.clone(), size, 0, 0))?;
-        seats.queue_entries.get(id).filter(|_| name == seat_type).map(AsRef::as_ref)
+        // All types share the index, so the next key may belong to another type.
+        if name != seat_type {
+            return None;
+        }
+        seats.queue_entries.get(id).map(AsRef::as_ref)
     };
     std::iter::successors(from(0), move |entry| from(entry.need.least + 1))
 }

@@ -7,8 +7,7 @@ use super::rules::{Principal, SeatRules};
 use super::state::Seats;
 use super::types::SeatType;
 use super::{
-    Checkout, MAX_QUEUE_LENGTH, MAX_QUEUE_LENGTH_BEFORE_RULES_9, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER,
-    MAX_SEATS_PER_USER_BEFORE_RULES_9, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, evidence,
+    Checkout, MAX_SEATS_PER_TERM, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, evidence,
     lease, principals,
 };
 use crate::codec::sha256::Hash;
@@ -16,6 +15,7 @@ use crate::domain::account::MAX_TOKENS;
 use crate::domain::command::Intent;
 use crate::domain::engine::deduplication;
 use crate::domain::job;
+use crate::domain::limits::Limits;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
@@ -132,7 +132,7 @@ fn decide_for_type(
     if !request.queue || need.least > max_workers(seats, seat_type) {
         return Err(refusal);
     }
-    let max_waiting = if state.rules.allows_job_arrays() { MAX_QUEUE_LENGTH } else { MAX_QUEUE_LENGTH_BEFORE_RULES_9 };
+    let max_waiting = Limits::of(state.rules).queue_length;
     if seats.tally(name).waiting >= max_waiting {
         return Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting });
     }
@@ -202,8 +202,7 @@ fn check_limits(
         return Err(Refusal::TooMany { what: "sessions".into(), limit: MAX_SESSIONS as u64 });
     }
 
-    let max_seats =
-        if state.rules.allows_job_arrays() { MAX_SEATS_PER_USER } else { MAX_SEATS_PER_USER_BEFORE_RULES_9 };
+    let max_seats = Limits::of(state.rules).seats_per_user;
     if seats.count_of_user(user) >= max_seats {
         return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: max_seats as u64 });
     }

@@ -123,10 +123,10 @@ impl Evidence {
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
         match entry {
-            Entry::Type(name, its) => self.types.extend([(name, its)]),
-            Entry::Session(id, its) => self.sessions.extend([(id, its)]),
-            Entry::Place(place, at) => self.places.extend([(place, at)]),
-            Entry::Requeues(id, count) => self.requeues.extend([(id, count)]),
+            Entry::Type(name, its) => _ = self.types.insert(name, its),
+            Entry::Session(id, its) => _ = self.sessions.insert(id, its),
+            Entry::Place(place, at) => _ = self.places.insert(place, at),
+            Entry::Requeues(id, count) => _ = self.requeues.insert(id, count),
         }
     }
 
@@ -202,15 +202,6 @@ impl Evidence {
         if let Some(evidence) = self.types.get_mut(seat_type) {
             *evidence = TypeEvidence { usable: evidence.usable.clone(), ..TypeEvidence::default() };
         }
-    }
-}
-
-/// Starts collecting evidence for the existing bindings.
-pub(in crate::domain) fn adopt(state: &mut State) {
-    for seat_type in state.seats.bindings.types.clone().keys() {
-        let seats = Arc::make_mut(&mut state.seats);
-        seats.evidence.types.entry(seat_type.clone()).or_default();
-        apply::update_ready(seats, seat_type);
     }
 }
 
@@ -292,7 +283,9 @@ pub(in crate::domain) fn assess(
     let mut events = Vec::new();
     for (seat_type, bound) in state.seats.bindings.of_source(source) {
         let feature = &bound.binding.feature;
-        if let (Some(issued), Some(used)) = (survey.issued.get(feature), values.get(feature)) {
+        if let Some(issued) = survey.issued.get(feature)
+            && let Some(used) = values.get(feature)
+        {
             let [issued, used] = [issued, used].map(|seats| MAX_SEATS_PER_TERM.min(*seats));
             events.push(Event::Seat(assess_type(state, seat_type, feature, (issued, used), survey)));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
-use super::{QueueEntry, Session, binding, cover, outage, proofs};
+use super::{QueueEntry, Session, binding, cover, legacy, outage, proofs};
 use crate::codec::sha256::Hash;
 use crate::domain::account::user::Actor;
 use crate::domain::account::{derived, seat_token};
@@ -144,17 +144,15 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     };
     let licensed = if state.rules.checks_borrows_at_each_expiry() {
         licensed_until(state, session, state.now.plus_ms(1), wanted)
-    } else if state.rules.borrows_across_renewals() {
-        licensed_until(state, session, end_of(definition.expires), wanted)
     } else {
-        definition.expires
+        legacy::licensed_until(state, session, definition.expires, wanted)
     };
     Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
 }
 
 /// Returns the first expiry at or after `from` that leaves too little capacity for this session and the other borrowed
-/// ones, or `wanted` if that is earlier. Workers are taken into account since rules version 8.
-fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
+/// ones, or `wanted` if that is earlier.
+pub(super) fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
     if wanted <= from {
         return wanted;
     }
@@ -172,11 +170,7 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
-        let workers = if state.rules.checks_borrows_at_each_expiry() && session.workers > 0 {
-            sum_at(&worker_grants, at)
-        } else {
-            u64::MAX
-        };
+        let workers = if session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
         if seats > tally.borrowed && workers >= tally.workers {
             return true;
         }

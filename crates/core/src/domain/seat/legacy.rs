@@ -1,8 +1,13 @@
 //! How older rules decide about seats.
 
-use super::SeatCommand;
+use std::sync::Arc;
+
+use super::{SeatCommand, Session, apply, lease};
+use crate::domain::license::validity::end_of;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
+use crate::domain::state::State;
+use crate::domain::time::Moment;
 
 /// Refuses a command that has reached the log although these rules do not have it.
 pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), Refusal> {
@@ -18,4 +23,24 @@ pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), R
         return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
     }
     Ok(())
+}
+
+/// Returns how long a borrow is licensed before rules version 8. `expires` is the expiry of the seat type.
+pub(super) fn licensed_until(state: &State, session: &Session, expires: Moment, wanted: Moment) -> Moment {
+    if !state.rules.borrows_across_renewals() {
+        return expires;
+    }
+
+    // Rules version 7 ignores workers, and licenses that expire before the seat type does.
+    let without_workers = Session { workers: 0, ..session.clone() };
+    lease::licensed_until(state, &without_workers, end_of(expires), wanted)
+}
+
+/// Starts collecting evidence for the existing bindings, when rules version 9 is adopted.
+pub(in crate::domain) fn start_collecting_evidence(state: &mut State) {
+    for seat_type in state.seats.bindings.types.clone().keys() {
+        let seats = Arc::make_mut(&mut state.seats);
+        seats.evidence.types.entry(seat_type.clone()).or_default();
+        apply::update_ready(seats, seat_type);
+    }
 }

@@ -12,7 +12,7 @@ pub mod event;
 pub mod evidence;
 pub mod history;
 mod lease;
-mod legacy;
+pub(super) mod legacy;
 pub mod outage;
 pub mod proofs;
 pub mod queue;
@@ -42,10 +42,8 @@ use crate::domain::stored::seat::StoredSeatCommand;
 pub const MAX_SESSIONS: usize = 250_000;
 /// Maximum number of sessions and queue entries of one user. Deleting a user ends them all at once.
 pub const MAX_SEATS_PER_USER: usize = 30_000;
-const MAX_SEATS_PER_USER_BEFORE_RULES_9: usize = 1_000;
 /// Maximum number of clients that wait for one seat type. One user cannot fill a queue.
 pub const MAX_QUEUE_LENGTH: u64 = 50_000;
-const MAX_QUEUE_LENGTH_BEFORE_RULES_9: u64 = 20_000;
 /// Maximum number of seat types: each license change recomputes those that it names.
 pub const MAX_SEAT_TYPES: usize = 1_000;
 /// Maximum number of seats, and of workers, that one license grants of a type: sums over all licenses stay far within

@@ -70,17 +70,26 @@ pub(in crate::domain) fn end(state: &State, ended: Moment) -> Option<SeatEvent> 
 
 /// Extends the next leases, at most `budget`.
 pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEvent> {
-    let (Outage { began, ended, .. }, from) = unfinished(state).filter(|_| budget > 0)?;
+    if budget == 0 {
+        return None;
+    }
+
+    let (Outage { began, ended, .. }, from) = unfinished(state)?;
     let seats = &*state.seats;
     let held = seats.sessions.range(from..).map(|(id, session)| {
-        (*id, session.ends, Some(seats.rules_of(&session.seat_type).lease_ms).filter(|_| !session.borrowed))
+        // A borrowed seat ends at a fixed time, so it has no lease to extend.
+        let lease_ms = if session.borrowed { None } else { Some(seats.rules_of(&session.seat_type).lease_ms) };
+        (*id, session.ends, lease_ms)
     });
     let waiting = seats.queue_entries.range(from..);
     let waiting = waiting.map(|(id, entry)| (*id, entry.ends, Some(seats.rules_of(&entry.seat_type).place_ms)));
+
+    // The entry after the budget is where the next call continues.
     let most = budget.saturating_add(1);
     let mut found: Vec<_> = held.take(most).chain(waiting.take(most)).collect();
     found.sort_unstable();
     let next = found.get(budget).map(|(id, ..)| *id);
+
     let leases = found.into_iter().take(budget).filter_map(|(id, ends, lease_ms)| {
         let full = ended.plus_ms(lease_ms?);
         let rest = ended.plus_ms(ends.0.saturating_sub(began.0));

@@ -17,6 +17,10 @@ pub fn without_seat(state: &State, seat_type: &Name) -> u64 {
 
 /// Remembers the proofs that would outlast their seats after this event. Call it before the event is applied.
 pub(super) fn remember(state: &mut State, event: &SeatEvent) {
+    if !state.rules.counts_borrow_proofs() {
+        return;
+    }
+
     let (ids, ends) = if let SeatEvent::Ended { ids, .. } = event {
         (ids.as_slice(), state.now)
     } else if let SeatEvent::Borrowed { id, until } = event {
@@ -24,7 +28,7 @@ pub(super) fn remember(state: &mut State, event: &SeatEvent) {
     } else {
         return;
     };
-    for id in ids.iter().filter(|_| state.rules.counts_borrow_proofs()) {
+    for id in ids {
         let Some(session) = state.seats.sessions.get(id).filter(|it| it.borrowed && it.ends > ends).cloned() else {
             continue;
         };

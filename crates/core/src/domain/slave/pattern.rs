@@ -102,7 +102,7 @@ impl Patterns {
     /// part that it shares with the name can still be one. Each search thus shortens the name, and no other entries are
     /// visited.
     pub fn matching<'a>(&'a self, slave: &str) -> impl Iterator<Item = &'a Set<Name>> {
-        let mut rest = Some(slave).filter(|_| !self.is_empty());
+        let mut rest = if self.is_empty() { None } else { Some(slave) };
         std::iter::from_fn(move || {
             loop {
                 let name = rest?;

@@ -17,6 +17,7 @@ use verdict::Verdict;
 use super::account::scope::{is_scoped, own_source};
 use super::account::user::{Actor, Right};
 use super::event::Event;
+use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::rules::Rules;
@@ -31,22 +32,17 @@ pub const MAX_SOURCES: usize = 2_000;
 pub const MAX_METERS_PER_SOURCE: usize = 5_000;
 /// Maximum number of licenses of one source. A feature has one for each of its expiry dates.
 pub const MAX_LICENSES_PER_SOURCE: usize = 20_000;
-const MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9: usize = 1_000;
 /// Maximum number of meters, former meters and licenses of all sources together.
 pub const MAX_SOURCE_ITEMS: usize = 100_000;
-/// Like [`MAX_SOURCE_ITEMS`], without former meters.
-pub const MAX_SOURCE_ITEMS_BEFORE_RULES_9: usize = 20_000;
 /// Since rules version 8, scoped accounts may use up to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so
 /// that an unscoped account cannot take all of the capacity.
-const SCOPED_FACTOR: usize = 2;
+pub(super) const SCOPED_FACTOR: usize = 2;
 /// Number of days for which a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
 /// Maximum length of a meter's name or a license's text, in characters.
 pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
 /// Maximum difference between a source's date and the cluster's. Time zones span 26 hours.
 const MAX_ZONE_DAYS: u32 = 2;
-/// Maximum number of removed meters whose history is kept, before rules version 9.
-const MAX_FORMER_METERS: usize = 20;
 
 /// A command about a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -258,11 +254,12 @@ fn admit(state: &State, actor: &Actor, source: &Name) -> Result<usize, Refusal> 
     }
     check_new_name(state.rules, "source", source)?;
 
-    let factor = if state.rules.has_account_limits() && is_scoped(state, &actor.user) { SCOPED_FACTOR } else { 1 };
+    let limits = Limits::of(state.rules);
+    let factor = if is_scoped(state, &actor.user) { limits.scoped_source_factor } else { 1 };
     if !state.sources.contains_key(source) {
         check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
-    Ok(factor * if state.rules.has_surveys() { MAX_SOURCE_ITEMS } else { MAX_SOURCE_ITEMS_BEFORE_RULES_9 })
+    Ok(factor * limits.source_items)
 }
 
 /// Returns the event for a changed verdict.
@@ -287,11 +284,6 @@ fn amend(state: &State, source: Name, description: &Arc<Description>, max_items:
     Ok(vec![Event::Source(event)])
 }
 
-/// Returns a limit of one source, which was lower before rules version 9.
-fn per_source(state: &State, limit: usize) -> usize {
-    if state.rules.has_surveys() { limit } else { MAX_ITEMS_PER_SOURCE_BEFORE_RULES_9 }
-}
-
 pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
     if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
 }
@@ -299,34 +291,20 @@ pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), 
 fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_name("kind", &reading.kind)?;
     check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
-    check_count("meters", reading.values.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
+    check_count("meters", reading.values.len(), Limits::of(state.rules).meters_per_source)?;
     reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
     let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
     check_range("days between the source's date and the cluster's", away.into(), 0, MAX_ZONE_DAYS.into())
 }
 
-fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
+fn check_description(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
     let Description { licenses, meters } = description;
-    check_count("meters", meters.len(), per_source(state, MAX_METERS_PER_SOURCE))?;
-    check_count("licenses", licenses.len(), per_source(state, MAX_LICENSES_PER_SOURCE))?;
+    let limits = Limits::of(state.rules);
+    check_count("meters", meters.len(), limits.meters_per_source)?;
+    check_count("licenses", licenses.len(), limits.licenses_per_source)?;
+    check_total_items(state, name, description, max_items)?;
 
-    // Former meters count once their history is kept without a limit of its own.
-    let size = |licenses: usize, meters: usize, series: usize| {
-        licenses + if state.rules.has_surveys() { meters.max(series) } else { meters }
-    };
-    let size_of = |one: &Source| size(one.description.licenses.len(), one.description.meters.len(), one.series.len());
-    let known = state.sources.get(name);
-    let old_series = known.iter().flat_map(|known| &known.series).filter(|(_, series)| series.is_kept(state.now));
-    let series: BTreeSet<&Name> =
-        old_series.map(|(name, _)| name).chain(meters.iter().map(|meter| &meter.name)).collect();
-    let own = size(licenses.len(), meters.len(), series.len());
-    // Scoped accounts may have exceeded `most`, which must not block a renewal on another source.
-    if known.is_none_or(|known| own > size_of(known)) || !state.rules.has_account_limits() {
-        let others: usize =
-            state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();
-        check_count("meters and licenses of sources", others + own, most)?;
-    }
-
+    // Readings and amendments refer to meters and licenses by name, so each name must be unique.
     let mut seen = BTreeSet::new();
     let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
     for (what, name) in names {
@@ -334,9 +312,35 @@ fn check_description(state: &State, name: &Name, description: &Description, most
             return Err(Refusal::BadName { what: what.into(), name: shortened(name) });
         }
     }
+
     let texts = licenses.iter().flat_map(|one| [&one.id, &one.label, &one.kind, &one.meter, &one.unit]);
     let mut texts = texts.chain(meters.iter().flat_map(|one| [&one.name, &one.unit]));
     texts.try_for_each(|text| check_text("text of a source", text, MAX_TEXT_CHARS))
+}
+
+/// Checks that all sources together stay within `max_items` if the source `name` gets this description.
+fn check_total_items(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
+    // Former meters count once their history is kept without a limit of its own.
+    let size = |description: &Description, series: usize| {
+        let meters = description.meters.len();
+        description.licenses.len() + if state.rules.has_surveys() { meters.max(series) } else { meters }
+    };
+    let size_of = |source: &Source| size(&source.description, source.series.len());
+
+    // The history of a meter outlasts its removal from the description.
+    let known = state.sources.get(name);
+    let kept = known.iter().flat_map(|known| &known.series).filter(|(_, series)| series.is_kept(state.now));
+    let described = description.meters.iter().map(|meter| &meter.name);
+    let series: BTreeSet<&Name> = kept.map(|(name, _)| name).chain(described).collect();
+    let own = size(description, series.len());
+
+    // Scoped accounts may have exceeded `max_items`, which must not block a renewal on another source.
+    if state.rules.has_account_limits() && known.is_some_and(|known| own <= size_of(known)) {
+        return Ok(());
+    }
+
+    let others: usize = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();
+    check_count("meters and licenses of sources", others + own, max_items)
 }
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
@@ -371,29 +375,28 @@ impl Source {
         self.description = description;
         if rules.has_surveys() {
             self.series.retain(|_, series| series.is_kept(now));
-            return;
-        }
-
-        let present: BTreeSet<&Name> = self.description.meters.iter().map(|meter| &meter.name).collect();
-        let former = self.series.iter().filter(|(name, _)| !present.contains(name));
-        let former: BTreeSet<(Moment, Name)> = former.map(|(name, series)| (series.at, name.clone())).collect();
-        for (_, name) in former.iter().rev().skip(MAX_FORMER_METERS) {
-            self.series.remove(name);
+        } else {
+            legacy::trim_former_meters(self);
         }
     }
 
     /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
     fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, keeps_peaks: bool) {
-        (self.kind, self.problem, self.tried) = (reading.kind.clone(), reading.problem.clone(), now);
+        self.kind = reading.kind.clone();
+        self.problem = reading.problem.clone();
+        self.tried = now;
         if reading.problem.is_empty() {
             self.read = Some(now);
         }
+
         let day = reading.day.unwrap_or(today);
         let values: BTreeMap<&Name, u64> = reading.values.iter().map(|(name, value)| (name, *value)).collect();
         for meter in &self.description.meters {
             let Some(&used) = values.get(&meter.name) else { continue };
             let series = self.series.entry(meter.name.clone()).or_default();
-            (series.latest, series.at) = (used, now);
+            series.latest = used;
+            series.at = now;
+
             // Most readings change no peak, and copying the days of thousands of meters would take long.
             let is_covered = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
             if keeps_peaks
@@ -420,7 +423,8 @@ pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
     let last = Day(state.calendar.today.0 + MAX_ZONE_DAYS);
     for (name, mut shared) in state.sources.clone() {
         let source = Arc::make_mut(&mut shared);
-        (source.tried, source.read) = (right(source.tried), source.read.map(&right));
+        source.tried = right(source.tried);
+        source.read = source.read.map(&right);
         Arc::make_mut(&mut source.survey).began = right(source.survey.began);
         for series in source.series.values_mut() {
             series.at = right(series.at);

@@ -166,26 +166,73 @@ struct JobFrame {
 
 /// Returns the state as encoded chunks, each with its format number. Chunks are encoded lazily.
 pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
-    let frame = std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))));
+    let format = if state.rules.has_upgraded_checkpoints() { UPGRADED_FORMAT } else { CHUNK_FORMAT };
+    chunks(state).map(move |chunk| codec::encode(format, &chunk))
+}
+
+/// Returns all chunks. The [`digest`] depends on their order, so it must never change, even where it divides a subject.
+fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
+    let policies = chunked(state.policies.iter(), |part| {
+        Chunk::Policies(part.map(|(policy, choice)| (*policy, *choice)).collect())
+    });
+    let gates = chunked(state.gates.entries(), |part| Chunk::Gates(part.collect()));
+
+    std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))))
+        .chain(slave_chunks(state))
+        .chain(tokens)
+        .chain(reply_chunks(state))
+        .chain(seat_chunks(state))
+        .chain(account_chunks(state))
+        .chain(job_chunks(state))
+        .chain(policies)
+        .chain(revocation_chunks(state))
+        .chain(lockout_chunks(state))
+        .chain(cluster_chunks(state))
+        .chain(day_chunks(state))
+        .chain(state.accounting.parts().map(Chunk::Accounting))
+        .chain(lease_chunks(&state.seats))
+        .chain(source_chunks(state))
+        .chain(token_chunks(&state.accounts))
+        .chain(limit_chunks(state))
+        .chain(gates)
+        .chain(std::iter::once(Chunk::End))
+}
+
+/// Returns the chunks for slaves, the pools that they use, and the ids of their reports.
+fn slave_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let slaves = chunked(state.slaves.values(), |part| Chunk::Slaves(part.cloned().collect()));
     let users = chunked(state.placements.pool_users.iter(), |part| {
         Chunk::PoolUsers(part.map(|(pool, slave)| (*pool, slave.id().clone())).collect())
     });
     let ids = chunked(state.report_ids.by_time().iter(), |part| Chunk::ReportIds(part.copied().collect()));
-    let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
+    slaves.chain(users).chain(ids)
+}
+
+/// Returns the chunks for remembered intents and idempotency keys.
+fn reply_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let intents = chunked(state.replies.intents.by_seq().iter(), |part| {
         Chunk::Intents(part.map(|(seq, (at, id))| (*seq, *at, *id)).collect())
     });
     let keys = chunked(state.replies.keys.iter(), |part| {
         Chunk::Keys(part.map(|((user, key), reply, at)| (user.clone(), key.clone(), reply, at)).collect())
     });
+    intents.chain(keys)
+}
+
+/// Returns the chunks for seats. `Chunk::Seats` comes first, because loading it replaces all seat data.
+fn seat_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let seats = (!state.seats.is_empty()).then(|| Chunk::Seats(Box::new(seat_frame(&state.seats))));
     let sessions = chunked(state.seats.sessions.values(), |part| Chunk::SeatSessions(part.cloned().collect()));
     let queue = chunked(state.seats.queue_entries.values(), |part| Chunk::SeatQueue(part.cloned().collect()));
     let days = chunked(state.seats.days.iter(), |part| {
         Chunk::SeatDays(part.map(|((day, seat_type), seat_day)| (*day, seat_type.clone(), *seat_day)).collect())
     });
-    let seats = seats.into_iter().chain(sessions).chain(queue).chain(days);
+    seats.into_iter().chain(sessions).chain(queue).chain(days)
+}
+
+/// Returns the chunks for user groups, their members and account licenses.
+fn account_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let groups = chunked(state.accounts.user_groups.by_name().iter(), |part| {
         Chunk::UserGroups(part.map(|(name, group)| (name.clone(), group.roles.clone())).collect())
     });
@@ -200,16 +247,28 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let accounts = chunked(state.accounts.licenses.by_id().iter(), |part| {
         Chunk::AccountLicenses(part.map(|(id, remembered)| (*id, *remembered)).collect())
     });
+    groups.chain(members).chain(accounts)
+}
+
+/// Returns the chunks for jobs. `Chunk::JobState` comes first, because loading it replaces all job data.
+fn job_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let job_state = (!state.jobs.is_empty()).then(|| Chunk::JobState(Box::new(job_frame(&state.jobs))));
     let jobs = chunked(state.jobs.jobs.values(), |part| Chunk::Jobs(part.cloned().collect()));
-    let policies = chunked(state.policies.iter(), |part| {
-        Chunk::Policies(part.map(|(policy, choice)| (*policy, *choice)).collect())
-    });
+    job_state.into_iter().chain(jobs)
+}
+
+/// Returns the chunks for revoked and superseded licenses.
+fn revocation_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let revoked = chunked(state.licensing.revoked.iter(), |part| Chunk::Revoked(part.copied().collect()));
     let series = chunked(state.licensing.revoked_series.iter(), |part| Chunk::RevokedSeries(part.cloned().collect()));
     let issues = chunked(state.licensing.issues.iter(), |part| {
         Chunk::Issues(part.map(|((format, series), number)| (*format, series.clone(), *number)).collect())
     });
+    revoked.chain(series).chain(issues)
+}
+
+/// Returns the chunks for lockouts, unlocked users and administrator resets.
+fn lockout_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let locks = chunked(state.accounts.locks.begun().iter(), |part| {
         Chunk::LockOuts(part.map(|((user, address), begun)| (user.clone(), address.clone(), *begun)).collect())
     });
@@ -217,21 +276,15 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
         Chunk::Unlocked(part.map(|(user, after)| (user.clone(), *after)).collect())
     });
     let resets = chunked(state.accounts.admin_resets.iter(), |part| Chunk::AdminResets(part.copied().collect()));
+    locks.chain(unlocked).chain(resets)
+}
+
+/// Returns the chunks for changes of cluster time, backups and restores.
+fn cluster_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let times_set = (state.times_set > 0).then_some(Chunk::TimesSet(state.times_set));
     let backups = (*state.backups != Backups::default()).then(|| Chunk::Backups(Box::new((*state.backups).clone())));
     let ancestors = chunked(state.ancestors.iter(), |part| Chunk::Ancestors(part.cloned().collect()));
-    let end = std::iter::once(Chunk::End);
-    let chunks = frame.chain(slaves).chain(users).chain(ids).chain(tokens).chain(intents).chain(keys);
-    let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
-    let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
-    let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
-    let chunks = chunks.chain(state.accounting.parts().map(Chunk::Accounting));
-    let sources = source_chunks(state);
-    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
-    let gates = chunked(state.gates.entries(), |part| Chunk::Gates(part.collect()));
-    let chunks = chunks.chain(limit_chunks(state)).chain(gates).chain(end);
-    let format = if state.rules.has_upgraded_checkpoints() { UPGRADED_FORMAT } else { CHUNK_FORMAT };
-    chunks.map(move |chunk| codec::encode(format, &chunk))
+    times_set.into_iter().chain(backups).chain(ancestors)
 }
 
 /// Returns the chunks for removed licenses, past quotas and deleted pools, all of which are needed to compute the
@@ -387,7 +440,10 @@ impl Loader {
     /// # Errors
     /// Returns an error if the last chunk is missing.
     pub fn finish(self) -> Result<State, Malformed> {
-        self.state.filter(|_| self.ended).ok_or_else(|| Malformed::Value("the checkpoint is truncated".to_owned()))
+        match self.state {
+            Some(state) if self.ended => Ok(state),
+            Some(_) | None => Err(Malformed::Value("the checkpoint is truncated".to_owned())),
+        }
     }
 }
 
@@ -416,15 +472,11 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Backups(backups) => state.backups = Arc::new(*backups),
         Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
-        Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
+        Chunk::LateQuotas(day, quotas) => _ = state.usage.late_quotas.insert(day, quotas),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::PoolOwners(owners) => state.pools.owners.extend(owners),
         Chunk::Gates(entries) => Arc::make_mut(&mut state.gates).load(entries),
-        Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
-        Chunk::Covers(entries) => Arc::make_mut(&mut state.seats).covers.load(entries),
         Chunk::Accounting(part) => state.accounting.load(part),
-        Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
-        Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
@@ -457,13 +509,22 @@ fn load(state: &mut State, chunk: Chunk) {
         }
         Chunk::JobState(frame) => state.jobs = Arc::new(jobs_of(*frame)),
         Chunk::Jobs(all) => all.into_iter().for_each(|job| job::put(Arc::make_mut(&mut state.jobs), (*job).clone())),
-        Chunk::Seats(_)
-        | Chunk::SeatSessions(_)
-        | Chunk::SeatQueue(_)
-        | Chunk::SeatDays(_)
-        | Chunk::BoundTypes(_)
-        | Chunk::Evidence(_)
-        | Chunk::UnboundTypes(_) => load_seats(Arc::make_mut(&mut state.seats), chunk),
+        Chunk::Seats(frame) => state.seats = Arc::new(seats_of(*frame)),
+        Chunk::SeatSessions(all) => all.into_iter().for_each(|session| seats_mut(state).load_session(session)),
+        Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats_mut(state).insert_queue_entry(entry)),
+        Chunk::SeatDays(days) => {
+            let days = days.into_iter().map(|(day, seat_type, seat_day)| ((day, seat_type), seat_day));
+            seats_mut(state).days.extend(days);
+        }
+        Chunk::Proofs(proofs) => seats_mut(state).proofs.extend(proofs),
+        Chunk::Outage(outage) => seats_mut(state).outages.last = Some(outage),
+        Chunk::Silent(ids) => seats_mut(state).outages.silent.extend(ids),
+        Chunk::Covers(entries) => seats_mut(state).covers.load(entries),
+        Chunk::BoundTypes(types) => {
+            types.into_iter().for_each(|(name, bound)| seats_mut(state).bindings.insert(&name, bound));
+        }
+        Chunk::UnboundTypes(names) => seats_mut(state).bindings.former.extend(names),
+        Chunk::Evidence(entries) => entries.into_iter().for_each(|entry| seats_mut(state).evidence.load(entry)),
     }
 }
 
@@ -476,64 +537,12 @@ fn jobs_of(JobFrame { last, closing, audited, limits }: JobFrame) -> Jobs {
     Jobs { last, closing, audited, limits, ..Jobs::default() }
 }
 
-fn load_seats(seats: &mut Seats, chunk: Chunk) {
-    match chunk {
-        Chunk::Seats(frame) => {
-            let SeatFrame { last, types, rules, reservations, tallies } = *frame;
-            *seats = Seats { last, types, rules, reservations, tallies, ..Seats::default() };
-        }
-        Chunk::SeatSessions(sessions) => sessions.into_iter().for_each(|session| seats.load_session(session)),
-        Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats.insert_queue_entry(entry)),
-        Chunk::SeatDays(days) => {
-            seats.days.extend(days.into_iter().map(|(day, seat_type, seat_day)| ((day, seat_type), seat_day)));
-        }
-        Chunk::BoundTypes(types) => types.into_iter().for_each(|(name, bound)| seats.bindings.insert(&name, bound)),
-        Chunk::UnboundTypes(names) => seats.bindings.former.extend(names),
-        Chunk::Evidence(entries) => entries.into_iter().for_each(|entry| seats.evidence.load(entry)),
-        Chunk::Frame(_)
-        | Chunk::End
-        | Chunk::Slaves(_)
-        | Chunk::PoolUsers(_)
-        | Chunk::ReportIds(_)
-        | Chunk::Tokens(_)
-        | Chunk::TokenUse(_)
-        | Chunk::ExpiredTokens(_)
-        | Chunk::ExpiredLogins(_)
-        | Chunk::Intents(_)
-        | Chunk::Keys(_)
-        | Chunk::UserGroups(_)
-        | Chunk::Members(_)
-        | Chunk::AccountLicenses(_)
-        | Chunk::JobState(_)
-        | Chunk::Jobs(_)
-        | Chunk::Policies(_)
-        | Chunk::Revoked(_)
-        | Chunk::RevokedSeries(_)
-        | Chunk::Issues(_)
-        | Chunk::LockOuts(_)
-        | Chunk::Unlocked(_)
-        | Chunk::AdminResets(_)
-        | Chunk::TimesSet(_)
-        | Chunk::Backups(_)
-        | Chunk::Ancestors(_)
-        | Chunk::RemovedToday(_)
-        | Chunk::LateQuotas(..)
-        | Chunk::DeletedPools(_)
-        | Chunk::PoolOwners(_)
-        | Chunk::Gates(_)
-        | Chunk::Proofs(_)
-        | Chunk::Covers(_)
-        | Chunk::Accounting(_)
-        | Chunk::Outage(_)
-        | Chunk::Source(..)
-        | Chunk::SourceVerdict(..)
-        | Chunk::FairUse(_)
-        | Chunk::UserSources(_)
-        | Chunk::Oidc(_)
-        | Chunk::Derived(_)
-        | Chunk::Survey(..)
-        | Chunk::Silent(_) => {}
-    }
+fn seats_of(SeatFrame { last, types, rules, reservations, tallies }: SeatFrame) -> Seats {
+    Seats { last, types, rules, reservations, tallies, ..Seats::default() }
+}
+
+fn seats_mut(state: &mut State) -> &mut Seats {
+    Arc::make_mut(&mut state.seats)
 }
 
 /// Loads a slave, and rebuilds the indexes derived from it.

@@ -52,10 +52,10 @@ impl Intent {
         }
         let parts = Parts { id, actor, key, command };
         // Version 0.1 cannot decode an origin, and bulk records do not store one.
-        let origin = origin.filter(|_| rules.has_record_details() && command.kind().class() == Class::Audit);
+        let keeps_origin = rules.has_record_details() && command.kind().class() == Class::Audit;
         Bytes::from(match origin {
-            Some(origin) => codec::encode(ORIGIN_FORMAT, &(parts, origin)),
-            None => codec::encode(INTENT_FORMAT, &parts),
+            Some(origin) if keeps_origin => codec::encode(ORIGIN_FORMAT, &(parts, origin)),
+            Some(_) | None => codec::encode(INTENT_FORMAT, &parts),
         })
     }
 

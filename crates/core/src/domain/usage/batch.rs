@@ -314,7 +314,9 @@ impl Uniform {
     fn read<'a>(&self, counted: &mut CountedReport<'a>, from: &mut Reader<'a>) -> Option<()> {
         counted.report.read(from)?;
         counted.report.time = None;
-        (counted.status, counted.pool, counted.stack) = (ReportStatus::Accepted, self.pool, self.stack.clone());
+        counted.status = ReportStatus::Accepted;
+        counted.pool = self.pool;
+        counted.stack = self.stack.clone();
         counted.bytes = sum(&counted.report.rows)?;
         Some(())
     }

@@ -87,13 +87,7 @@ pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Eve
     days.map(final_totals_event).collect()
 }
 
-/// Returns the final totals for all retained days that no longer accept late reports. Early rules versions did not
-/// record these totals, so without them, usage that was reported late would be lost when its records are deleted.
-pub(in crate::domain) fn backfill_final_totals(state: &State) -> impl Iterator<Item = Event> {
-    state.usage.days.range(..state.calendar.oldest()).map(final_totals_event)
-}
-
-fn final_totals_event((day, totals): (&Day, &DayTotals)) -> Event {
+pub(super) fn final_totals_event((day, totals): (&Day, &DayTotals)) -> Event {
     Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }
 }
 
@@ -212,7 +206,7 @@ impl<'a> PoolUsage<'a> {
         let today = state.calendar.today;
         state.usage.today.bytes += bytes;
         state.usage.today.reports += reports;
-        let (Some(uid), Some(stack)) = (pool, stack) else {
+        let Some((uid, stack)) = pool.zip(stack) else {
             state.usage.today.unpooled_bytes += bytes;
             return;
         };

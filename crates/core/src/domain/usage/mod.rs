@@ -13,6 +13,7 @@ pub(super) mod apply;
 pub mod batch;
 pub mod day;
 pub mod late;
+pub(super) mod legacy;
 pub mod placement;
 pub mod report;
 pub mod report_ids;

@@ -3,6 +3,7 @@
 //! A trust rule lets a job sign in as an existing user. A group link gives people an account of their own, and a place
 //! in a user group. The accepting node verifies the ID token; the token itself never reaches the log.
 
+mod legacy;
 pub mod people;
 pub mod sign_in;
 mod trust;
@@ -19,7 +20,6 @@ use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::stored::oidc::StoredOidcCommand;
 use crate::domain::time::Moment;
@@ -366,16 +366,11 @@ fn check_count<T: Ord + Clone>(what: &str, all: &Map<Name, Set<T>>, name: &Name,
 }
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &OidcCommand) -> Result<Vec<Event>, Refusal> {
+    legacy::check_supported(state.rules, command)?;
+
     match command {
         OidcCommand::SetLinks { group, links } => set_links(state, intent, group, links),
         OidcCommand::SignIn(request) => sign_in::decide(state, intent, request),
-        OidcCommand::SetTrust { intended: Some(_), .. }
-        | OidcCommand::Attach { .. }
-        | OidcCommand::MovePeople { .. }
-            if !state.rules.tracks_access() =>
-        {
-            Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() })
-        }
         OidcCommand::SetTrust { user, rules, intended } => trust::set(state, intent, user, rules, intended.as_deref()),
         OidcCommand::Attach { user, identity } => people::attach(state, intent, user, identity),
         OidcCommand::MovePeople { from, provider, issuer } => people::move_all(state, intent, from, provider, issuer),
@@ -393,7 +388,8 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     }
     check_count("group links", &oidc.links, name, links.len())?;
     links.iter().try_for_each(GroupLink::check)?;
-    let (before, after): (_, Set<GroupLink>) = (oidc.links_of(name), links.iter().cloned().collect());
+    let before = oidc.links_of(name);
+    let after: Set<GroupLink> = links.iter().cloned().collect();
     if before == after {
         return Ok(Vec::new());
     }
@@ -407,7 +403,9 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     let left: Vec<Name> = group.members.iter().filter(leaves).cloned().collect();
 
     let mut events = vec![OidcEvent::LinksSet { group: name.clone(), links: after.iter().cloned().collect() }.into()];
-    events.extend((!left.is_empty()).then(|| Event::UserGroupMembers { name: name.clone(), joined: Vec::new(), left }));
+    if !left.is_empty() {
+        events.push(Event::UserGroupMembers { name: name.clone(), joined: Vec::new(), left });
+    }
     events.extend(people::end_unlinked(state, name, &after));
     Ok(events)
 }

@@ -110,7 +110,9 @@ pub(super) fn attach(state: &State, intent: &Intent, name: &Name, identity: &Ide
             ids.push(token.id);
         }
     }
-    events.extend((!ids.is_empty()).then_some(Event::TokensEnded { ids }));
+    if !ids.is_empty() {
+        events.push(Event::TokensEnded { ids });
+    }
     Ok(events)
 }
 

@@ -105,11 +105,15 @@ fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result
 /// Signs a person in, creating their account if necessary, and sets their membership of all linked groups. A person who
 /// is no longer in any of them gets no login, and loses their tokens.
 fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> Result<Vec<Event>, Refusal> {
-    let (oidc, user, identity) = (&state.accounts.oidc, &intent.actor.user, &request.identity);
+    let oidc = &state.accounts.oidc;
+    let user = &intent.actor.user;
+    let identity = &request.identity;
+
     let groups: Set<Name> = groups.iter().cloned().collect();
     let admits = |link: &GroupLink| link.provider == identity.provider && groups.contains(&link.group);
     let linked = oidc.links.iter().filter(|(_, links)| links.iter().any(admits));
     let linked: Set<Name> = linked.map(|(group, _)| group.clone()).collect();
+
     let mut events = match oidc.account_of(identity) {
         Some(known) if known == user => Vec::new(),
         Some(_) => return Err(OidcRefusal::NotTrusted { user: user.clone() }.into()),
@@ -123,15 +127,19 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
         events.push(OidcEvent::PersonSet { user: user.clone(), identity: Some(identity.clone()) }.into());
     }
     events.extend(memberships(state, user, &linked)?);
+
     if linked.is_empty() {
         let ids: Vec<u64> = state.accounts.tokens.of_user(user).map(|token| token.id).collect();
-        events.extend((!ids.is_empty()).then_some(Event::TokensEnded { ids }));
+        if !ids.is_empty() {
+            events.push(Event::TokensEnded { ids });
+        }
         if let Some(last) = oidc.vouchers.get(user).filter(|last| !last.groups.is_empty()) {
             let voucher = Voucher { at: last.at, groups: Vec::new() };
             events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
         }
         return if events.is_empty() { Err(OidcRefusal::NoLinkedGroup.into()) } else { Ok(events) };
     }
+
     license::check_seats(state, &events)?;
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
@@ -145,7 +153,9 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
 
     let groups = after.accounts.user_groups.of_user(user).count();
     check_range("groups of a user", groups as u64, 0, MAX_GROUPS_PER_USER as u64)?;
-    let (label, ttl_ms) = (&identity.provider, state.settings.session_ms);
+
+    let label = &identity.provider;
+    let ttl_ms = state.settings.session_ms;
     let login = TokenRequest { user, hash: request.hash, kind: TokenKind::Session, label, ttl_ms };
     events.push(signed_in(user, request));
     events.extend(create_token(&after, intent, &login)?);
@@ -162,8 +172,15 @@ fn new_account(state: &State, name: &Name) -> Result<Event, Refusal> {
     if state.accounts.users.len() >= MAX_USERS {
         return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
     }
-    let (password, roles) = (Name::default(), Set::new());
-    let user = User { password, password_version: 1, roles, disabled: false, slave: None, created: state.now };
+
+    let user = User {
+        password: Name::default(),
+        password_version: 1,
+        roles: Set::new(),
+        disabled: false,
+        slave: None,
+        created: state.now,
+    };
     Ok(Event::UserPut { name: name.clone(), user })
 }
 

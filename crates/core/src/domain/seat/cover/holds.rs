@@ -120,7 +120,9 @@ impl Holds {
             if let Some(hold) = self.remove(&key).filter(|hold| hold.saved_until > Moment(0)) {
                 self.ended.insert((hold.saved_until, key), Hold { live_until: Moment(0), ..hold });
             }
-            if let Some((oldest, _)) = self.ended.get_min().filter(|_| self.ended.len() > MAX_ENDED_HOLDS).cloned() {
+            if self.ended.len() > MAX_ENDED_HOLDS
+                && let Some((oldest, _)) = self.ended.get_min().cloned()
+            {
                 self.ended.remove(&oldest);
             }
         }

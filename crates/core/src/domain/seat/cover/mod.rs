@@ -9,6 +9,7 @@
 
 mod basis;
 mod holds;
+pub(in crate::domain) mod legacy;
 mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,8 +113,12 @@ fn program_licenses(state: &State) -> impl Iterator<Item = &License> {
 /// Frees the holds of sessions that end, except for their saved proofs. Call it before the sessions are removed.
 pub(super) fn sessions_ending(state: &mut State, ids: &[u64]) {
     for id in ids {
-        let session = state.seats.sessions.get(id).filter(|_| state.seats.covers.stages.contains_key(id));
-        let Some(seat_type) = session.map(|session| session.seat_type.clone()) else { continue };
+        if !state.seats.covers.stages.contains_key(id) {
+            continue;
+        }
+        let Some(session) = state.seats.sessions.get(id) else { continue };
+        let seat_type = session.seat_type.clone();
+
         let covers = covers_mut(state);
         covers.stages.remove(id);
         for (key, _) in covers.holds.of_session(&seat_type, *id) {
@@ -153,31 +158,6 @@ pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
     }
 }
 
-/// Covers the sessions and the saved proofs that exist when rules version 8 are adopted.
-pub(in crate::domain) fn adopt(state: &mut State) {
-    let now = state.now;
-    let seats = Arc::clone(&state.seats);
-    let seat_types = program_types(state);
-    for seat_type in &seat_types {
-        let offers = Offers::new(state, seat_type);
-        let holds = &mut covers_mut(state).holds;
-        let proofs = seats.proofs.range((seat_type.clone(), 0)..=(seat_type.clone(), u64::MAX));
-        for (&(_, id), &ends) in proofs.filter(|(_, ends)| **ends > now) {
-            // Older rules did not remember the workers of a seat that has ended.
-            let workers = seats.sessions.get(&id).map_or(0, |session| session.workers);
-            let stages = Planner { offers: &offers, holds, id, workers, ends, borrowed: true }.plan(&[]);
-            for (license, amount) in stages.into_iter().flatten() {
-                let series = offers.by_id[&license].series.clone();
-                holds.add(
-                    (seat_type.clone(), id, license),
-                    Hold { amount, series, saved_until: ends, ..Hold::default() },
-                );
-            }
-        }
-    }
-    replan_types(state, &seat_types);
-}
-
 /// Reactivates saved proofs that only appeared expired because of a wrong clock. Their dates are not adjusted, because
 /// verifiers use the original ones. Call this after the times of sessions and licenses have been corrected.
 pub(in crate::domain) fn time_back(state: &mut State) {
@@ -205,15 +185,18 @@ fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
     let mut sessions: Vec<Arc<Session>> =
         state.seats.sessions.values().filter(|session| seat_types.contains(&session.seat_type)).cloned().collect();
     sessions.sort_by_key(|session| !session.borrowed);
+
     let covers = covers_mut(state);
     let is_exceeded = |offers: &Offers| offers.by_id.keys().any(|id| offers.is_exceeded(&covers.holds, *id));
-    let is_exceeded = offers.values().any(is_exceeded);
-    // The sessions with the lowest priority lose their cover until the others fit.
-    for session in sessions.iter().rev().filter(|_| is_exceeded) {
-        let offers = &offers[&session.seat_type];
-        let kept = Planner::new(offers, &covers.holds, session).keep(covers.stages_of(session.id));
-        covers.assign(offers, session, kept);
+    if offers.values().any(is_exceeded) {
+        // The sessions with the lowest priority lose their cover until the others fit.
+        for session in sessions.iter().rev() {
+            let offers = &offers[&session.seat_type];
+            let kept = Planner::new(offers, &covers.holds, session).keep(covers.stages_of(session.id));
+            covers.assign(offers, session, kept);
+        }
     }
+
     for session in &sessions {
         covers.replan(&offers[&session.seat_type], session);
     }

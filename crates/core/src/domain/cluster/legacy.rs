@@ -1,0 +1,55 @@
+//! How a cluster moves from older rules to newer ones.
+
+use std::sync::Arc;
+
+use crate::domain::accounting::seats::Unit;
+use crate::domain::event::Event;
+use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::seat::{cover, history};
+use crate::domain::state::{FIRST_RULES, State};
+use crate::domain::{accounting, license, seat, usage};
+
+/// Decides `AdoptRules` as the first release does: only the rules that it already has are accepted.
+pub(in crate::domain) fn adopt(state: &State, rules: u32) -> Result<Vec<Event>, Refusal> {
+    if rules == state.rules && rules == FIRST_RULES {
+        return Ok(vec![]);
+    }
+    Err(Refusal::RulesUnknown { asked: rules, current: state.rules, newest: FIRST_RULES })
+}
+
+/// Returns the events that `rules` would have recorded by now, but the rules in force have not.
+pub(super) fn backfill(state: &State, rules: u32) -> Vec<Event> {
+    if rules.backfills_final_totals() && !state.rules.backfills_final_totals() {
+        return usage::legacy::backfill_final_totals(state).collect();
+    }
+    Vec::new()
+}
+
+/// Adapts a state that was built under the rules `before` to the rules that it has just adopted. An upgrade can skip
+/// versions, so several steps may apply.
+pub(super) fn migrate(state: &mut State, before: u32) {
+    let rules = state.rules;
+    if rules.covers_last_day() && !before.covers_last_day() {
+        license::legacy::cover_last_days(state);
+    }
+    if rules.has_exact_seat_history() && !before.has_exact_seat_history() {
+        history::carry_over(state);
+    }
+    if rules.keeps_accounting() && !before.keeps_accounting() {
+        accounting::legacy::start_measuring_time(state, Unit::Seats);
+    }
+    if rules.records_demand() && !before.records_demand() {
+        accounting::legacy::start_measuring_time(state, Unit::Workers);
+        accounting::legacy::start_measuring_demand(state);
+    }
+    if rules.has_covers() && !before.has_covers() {
+        cover::legacy::cover_existing(state);
+    }
+    if rules.needs_seat_evidence() && !before.needs_seat_evidence() {
+        seat::legacy::start_collecting_evidence(state);
+    }
+    if rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients() {
+        Arc::make_mut(&mut state.seats).adopt_rules(rules);
+    }
+}

@@ -1,0 +1,21 @@
+//! How licenses that were installed under older rules are carried over.
+
+use std::sync::Arc;
+
+use super::{License, refresh, stack};
+use crate::domain::state::State;
+
+/// Extends the installed licenses to their bridged second and their last day, when rules version 7 is adopted.
+pub(in crate::domain) fn cover_last_days(state: &mut State) {
+    for (id, license) in state.licensing.licenses.clone() {
+        let ends = license.ends(state);
+        if state.licensing.deadlines.remove(&(license.expires, id)).is_some() {
+            state.licensing.deadlines.insert((ends, id));
+        } else if license.expired && ends > state.now {
+            state.licensing.deadlines.insert((ends, id));
+            state.licensing.licenses.insert(id, Arc::new(License { expired: false, ..License::clone(&license) }));
+            refresh(state, &license);
+        }
+    }
+    stack::refresh_quotas(state);
+}
