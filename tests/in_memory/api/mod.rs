@@ -7,6 +7,7 @@ mod changes;
 mod conditions;
 mod console;
 mod estate;
+mod event_objects;
 mod fair_use;
 pub(crate) mod fixture;
 mod gates;

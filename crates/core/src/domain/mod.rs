@@ -23,6 +23,7 @@ pub mod job;
 pub mod license;
 mod limits;
 pub mod name;
+pub mod objects;
 pub mod pool;
 pub mod refusal;
 pub mod rules;

@@ -4,10 +4,9 @@ use super::slaves::label;
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
-use crate::domain::job::JobEvent;
 use crate::domain::license::LicenseId;
 use crate::domain::name::{from_hex, hex};
-use crate::domain::seat::event::SeatEvent;
+use crate::domain::objects::{Object, Relation};
 use crate::domain::state::State;
 
 /// Returns the name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
@@ -33,54 +32,40 @@ fn license(state: &State, id: &LicenseId) -> String {
 }
 
 fn of_event(event: &Event, state: &State) -> Option<String> {
-    let name: &str = match event {
-        Event::ClusterInitialized { name, .. }
-        | Event::KeyDistrusted { key: name }
-        | Event::GroupActivated { group: name }
-        | Event::PoolCreated { name, .. }
-        | Event::PoolEdited { name, .. }
-        | Event::PoolOwnerSet { pool: name, .. }
-        | Event::PoolDeleted { name }
-        | Event::UserPut { name, .. }
-        | Event::UserBound { name, .. }
-        | Event::UserDeleted { name }
-        | Event::UserUnlocked { name }
-        | Event::LockedOut { user: name, .. }
-        | Event::RolePut { name, .. }
-        | Event::RoleDeleted { name }
-        | Event::UserGroupPut { name, .. }
-        | Event::UserGroupMembers { name, .. }
-        | Event::UserGroupDeleted { name }
-        | Event::SlaveEdited { label: name, .. }
-        | Event::Seat(
-            SeatEvent::Reserved { seat_type: name, .. }
-            | SeatEvent::RulesSet { seat_type: name, .. }
-            | SeatEvent::Bound { seat_type: name, .. }
-            | SeatEvent::Unbound { seat_type: name }
-            | SeatEvent::ReservationsNamed { seat_type: name, .. }
-            | SeatEvent::CountExpired { seat_type: name },
-        ) => name,
-        Event::Oidc(event) => event.object(),
-        Event::UsageAdjusted(adjustment) => &adjustment.pool_name,
-        Event::Gate(event) => event.object()?,
-        Event::Source(event) => event.source(),
-        Event::KeyTrusted { key } => &key.label,
-        Event::LicenseInstalled { license } => &license.label,
-        Event::TokenPut { token } => &token.user,
-        Event::NodeJoined { address, .. } => &address.name,
-        Event::PolicySet { policy, .. } => policy.name(),
-        Event::Seat(SeatEvent::Taken { session, .. }) => &session.seat_type,
-        Event::Seat(SeatEvent::Queued { entry }) => &entry.seat_type,
-        Event::Job(JobEvent::Asked { job }) => &job.seat_type,
-        Event::ReportCounted(report) => label(state, &report.slave),
-        Event::SlaveForgotten { slave } => label(state, slave),
-        Event::LicenseRemoved { license: id }
-        | Event::LicenseStarted { license: id }
-        | Event::LicenseExpired { license: id }
-        | Event::LicenseRevoked { license: id, .. } => return Some(license(state, id)),
-        Event::Seat(SeatEvent::Ended { ids, .. }) => return ids.first().map(|id| format!("seat {id}")),
-        Event::DayClosed(closed) => return Some(closed.day.to_string()),
-        _without_name => return None,
-    };
-    Some(name.to_owned())
+    let (relation, object) = *event.objects().first()?;
+    if relation != Relation::Main {
+        return None;
+    }
+
+    match object {
+        Object::Cluster(name)
+        | Object::Label(name)
+        | Object::Key(name)
+        | Object::LicenseGroup(name)
+        | Object::Stack(name)
+        | Object::Pool(name)
+        | Object::Host(name)
+        | Object::Source(name)
+        | Object::User(name)
+        | Object::Role(name)
+        | Object::UserGroup(name)
+        | Object::Provider(name)
+        | Object::SeatType(name)
+        | Object::Jobs(name)
+        | Object::NewSeat(_, name) => Some(name.as_str().to_owned()),
+        Object::Slave(id) => Some(label(state, id).to_owned()),
+        Object::License(id) => Some(license(state, id)),
+        Object::Policy(policy) => Some(policy.name().to_owned()),
+        Object::Day(day) => Some(day.to_string()),
+        Object::Seat(id) => Some(format!("seat {id}")),
+        Object::Node(_)
+        | Object::PoolUid(_)
+        | Object::PoolMembers(_)
+        | Object::OverQuota(_)
+        | Object::Users(_)
+        | Object::AllNodes
+        | Object::AllStacks
+        | Object::AllSeatTypes
+        | Object::LicensedAccounts => None,
+    }
 }

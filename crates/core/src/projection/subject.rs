@@ -3,11 +3,10 @@
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
-use crate::domain::job::JobEvent;
 use crate::domain::license::LicenseId;
 use crate::domain::name::{Name, from_hex};
+use crate::domain::objects::{Object, Relation};
 use crate::domain::pool::PoolUid;
-use crate::domain::seat::event::SeatEvent;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
@@ -80,94 +79,56 @@ impl Subject {
         self.session == Some(id)
     }
 
+    /// Matches the objects of a usage report without listing them, because reports make up most of the journal.
     fn is_in_report(&self, slave: &str, pool: Option<PoolUid>, stack: &str) -> bool {
         self.is(slave) || self.is(stack) || pool.is_some_and(|uid| self.pools.contains(&uid))
     }
 
     fn is_in_event(&self, event: &Event) -> bool {
-        match event {
-            Event::KeyDistrusted { key: name }
-            | Event::WarningsReset { stack: name, .. }
-            | Event::GroupActivated { group: name }
-            | Event::PoolDeleted { name }
-            | Event::SlaveForgotten { slave: name }
-            | Event::GapClosed { slave: name, .. }
-            | Event::EpochClosed { slave: name, .. }
-            | Event::UserPut { name, .. }
-            | Event::UserBound { name, .. }
-            | Event::UserDeleted { name }
-            | Event::UserUnlocked { name }
-            | Event::LockedOut { user: name, .. }
-            | Event::RolePut { name, .. }
-            | Event::RoleDeleted { name }
-            | Event::UserGroupPut { name, .. }
-            | Event::UserGroupDeleted { name } => self.is(name),
-            Event::UsageAdjusted(adjustment) => self.is(&adjustment.pool_name),
-            Event::Gate(event) => event.object().is_some_and(|name| self.is(name)),
-            Event::Source(event) => self.is(event.source()),
-            Event::KeyTrusted { key } => self.is(&key.id) || self.is(&key.label),
-            Event::LicenseInstalled { license } => {
-                self.licenses.contains(&license.id)
-                    || self.is(&license.label)
-                    || license.meters().any(|meter| self.is(&meter.stack))
-                    || license.seat_grants().any(|grant| self.is(&grant.seat_type))
-            }
-            Event::LicenseRemoved { license }
-            | Event::LicenseStarted { license }
-            | Event::LicenseExpired { license }
-            | Event::LicenseRevoked { license, .. } => self.licenses.contains(license),
-            Event::PoolCreated { name, members, .. } | Event::PoolEdited { name, members, .. } => {
-                self.is(name)
-                    || members.named.contains(&self.slave)
-                    || (self.is_slave && members.named.iter().any(|member| pattern::matches(member, &self.slave)))
-            }
-            Event::PoolOwnerSet { pool, owner } => self.is(pool) || owner.as_ref().is_some_and(|owner| self.is(owner)),
-            Event::ReportCounted(report) => self.is_in_report(&report.slave, report.pool, &report.stack),
-            Event::DayClosed(closed) => {
-                let pools = self.pools.iter().filter_map(|uid| closed.totals.pools.get(uid));
-                pools.chain(closed.totals.stacks.get(&self.name)).any(|used| used.is_over())
-            }
-            Event::SlaveEdited { slave, label } => self.is(slave) || self.is(label),
-            Event::Oidc(event) => self.is(event.object()),
-            Event::TokenPut { token } => self.is(&token.user),
-            Event::RefusalsCounted(counted) => self.is(&counted.user),
-            Event::LocksEnded { locks } => locks.iter().any(|(user, _)| self.is(user)),
-            Event::UserGroupMembers { name, joined, left } => {
-                self.is(name) || joined.contains(&self.name) || left.contains(&self.name)
-            }
-            Event::NodeJoined { address, .. } => self.is(&address.name),
-            Event::NodeRemoved { node } => self.node == Some(*node),
-            Event::PolicySet { policy, .. } => self.is(policy.name()),
-            Event::Seat(event) => self.is_in_seat_event(event),
-            Event::Job(JobEvent::Asked { job }) => {
-                self.is_session(job.session) || self.is(&job.user) || self.is(&job.seat_type)
-            }
-            _without_names => false,
+        if let Event::ReportCounted(report) = event {
+            return self.is_in_report(&report.slave, report.pool, &report.stack);
         }
+
+        event.objects().iter().any(|(relation, object)| *relation != Relation::Context && self.is_object(*object))
     }
 
-    fn is_in_seat_event(&self, event: &SeatEvent) -> bool {
-        match event {
-            SeatEvent::Taken { session, .. } => {
-                self.is_session(session.id) || self.is(&session.seat_type) || self.is(&session.user)
+    fn is_object(&self, object: Object<'_>) -> bool {
+        match object {
+            Object::Label(name)
+            | Object::Key(name)
+            | Object::LicenseGroup(name)
+            | Object::Stack(name)
+            | Object::Pool(name)
+            | Object::Host(name)
+            | Object::Source(name)
+            | Object::User(name)
+            | Object::Role(name)
+            | Object::UserGroup(name)
+            | Object::Provider(name)
+            | Object::SeatType(name)
+            | Object::Jobs(name)
+            | Object::Slave(name) => self.is(name),
+            Object::Node(id) => self.node == Some(id),
+            Object::Policy(policy) => self.is(policy.name()),
+            Object::License(id) => self.licenses.contains(id),
+            Object::PoolUid(uid) => self.pools.contains(&uid),
+            Object::PoolMembers(members) => {
+                members.named.contains(&self.slave)
+                    || (self.is_slave && members.named.iter().any(|member| pattern::matches(member, &self.slave)))
             }
-            SeatEvent::Queued { entry } => {
-                self.is_session(entry.id) || self.is(&entry.seat_type) || self.is(&entry.user)
+            Object::OverQuota(totals) => {
+                let pools = self.pools.iter().filter_map(|uid| totals.pools.get(uid));
+                pools.chain(totals.stacks.get(&self.name)).any(|used| used.is_over())
             }
-            SeatEvent::Kept { id, .. }
-            | SeatEvent::Finished { id, .. }
-            | SeatEvent::Claimed { id, .. }
-            | SeatEvent::Borrowed { id, .. } => self.is_session(*id),
-            SeatEvent::Ended { ids, .. } => ids.iter().any(|id| self.is_session(*id)),
-            SeatEvent::Reserved { seat_type, principal, .. } => self.is(seat_type) || self.is(principal.name()),
-            SeatEvent::Bound { seat_type, binding } => self.is(seat_type) || self.is(&binding.source),
-            SeatEvent::RulesSet { seat_type, .. }
-            | SeatEvent::Unbound { seat_type }
-            | SeatEvent::ReservationsNamed { seat_type, .. }
-            | SeatEvent::CountExpired { seat_type } => self.is(seat_type),
-            SeatEvent::Extended { leases, .. } => leases.iter().any(|(id, _)| self.is_session(*id)),
-            // Thousands of readings a day would bury the history of a seat type.
-            SeatEvent::Counted { .. } | SeatEvent::Assessed { .. } | SeatEvent::OutageEnded { .. } => false,
+            Object::Users(names) => names.contains(&self.name),
+            Object::Seat(id) => self.is_session(id),
+            Object::NewSeat(id, seat_type) => self.is_session(id) || self.is(seat_type),
+            Object::Cluster(_)
+            | Object::Day(_)
+            | Object::AllNodes
+            | Object::AllStacks
+            | Object::AllSeatTypes
+            | Object::LicensedAccounts => false,
         }
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::{DayClosed, DayUse, Event, ReportCounted};
-use quartermaster_core::domain::job::JobEvent;
 use quartermaster_core::domain::license::warning;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::objects::{Object, Relation};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::ReportStatus;
@@ -37,57 +37,39 @@ pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Su
 
 /// Returns the subjects of an event.
 pub(super) fn of_event(event: &Event) -> Vec<Subject> {
-    let seats = |seat_type: &Name| Subject::Seats(seat_type.clone(), Whose::All);
-    match event {
-        Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } => vec![Subject::Keys, Subject::Licenses],
-        Event::LicenseInstalled { license } => {
-            let stacks = license.meters().map(|meter| Subject::Stack(meter.stack.clone()));
-            let all = stacks.chain(license.seat_grants().map(|grant| seats(&grant.seat_type)));
-            all.chain(license.account_grant().map(|_| Subject::Accounts)).chain([Subject::Licenses]).collect()
-        }
-        Event::LicenseRemoved { .. }
-        | Event::LicenseStarted { .. }
-        | Event::LicenseExpired { .. }
-        | Event::LicenseRevoked { .. } => vec![Subject::Licenses, Subject::Stacks, Subject::SeatTypes],
-        Event::WarningsReset { stack, .. } => vec![Subject::Stack(stack.clone())],
-        Event::GroupActivated { .. } => vec![Subject::Stacks],
-        Event::PoolCreated { name, stack, .. } => vec![Subject::Pool(name.clone()), Subject::Stack(stack.clone())],
-        Event::PoolEdited { name, .. } | Event::PoolOwnerSet { pool: name, .. } | Event::PoolDeleted { name } => {
-            vec![Subject::Pool(name.clone())]
-        }
-        Event::ReportCounted(report) => {
-            let stack = report.pool.map(|_| Subject::Stack(report.stack.clone()));
-            stack.into_iter().chain([Subject::Slave(report.slave.clone())]).collect()
-        }
-        Event::SlaveEdited { slave, .. } | Event::SlaveForgotten { slave } => vec![Subject::Slave(slave.clone())],
-        Event::UserPut { name, .. }
-        | Event::UserDeleted { name }
-        | Event::UserUnlocked { name }
-        | Event::LockedOut { user: name, .. } => vec![Subject::User(name.clone())],
-        Event::TokenPut { token } => vec![Subject::User(token.user.clone())],
-        Event::RolePut { name, .. } | Event::RoleDeleted { name } => vec![Subject::Role(name.clone())],
-        Event::UserGroupPut { .. } | Event::UserGroupMembers { .. } | Event::UserGroupDeleted { .. } => {
-            vec![Subject::UserGroups]
-        }
-        Event::TicketCreated { .. }
-        | Event::NodeJoined { .. }
-        | Event::NodeRemoved { .. }
-        | Event::ClusterRestored(_) => vec![Subject::Nodes],
-        Event::Seat(SeatEvent::Taken { session, .. }) => vec![Subject::Seat(session.id)],
-        Event::Seat(SeatEvent::Queued { entry }) => vec![Subject::Seat(entry.id)],
-        Event::Seat(SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. })
-        | Event::Job(JobEvent::Closing { session: id, .. }) => vec![Subject::Seat(*id)],
-        Event::Seat(SeatEvent::Ended { ids, .. }) => ids.iter().copied().map(Subject::Seat).collect(),
-        Event::Seat(
-            SeatEvent::Reserved { seat_type, .. }
-            | SeatEvent::RulesSet { seat_type, .. }
-            | SeatEvent::Bound { seat_type, .. }
-            | SeatEvent::Unbound { seat_type },
-        ) => {
-            vec![seats(seat_type)]
-        }
-        Event::Job(JobEvent::Asked { job }) => vec![Subject::Jobs(job.seat_type.clone())],
-        _other => Vec::new(),
+    let shown = event.objects().into_iter().filter(|(relation, _)| *relation != Relation::Mentioned);
+    shown.flat_map(|(_, object)| of_object(object)).collect()
+}
+
+/// Returns the subjects whose tables show an object.
+fn of_object(object: Object<'_>) -> Vec<Subject> {
+    match object {
+        Object::Node(_) | Object::AllNodes => vec![Subject::Nodes],
+        Object::Key(_) => vec![Subject::Keys, Subject::Licenses],
+        Object::License(_) => vec![Subject::Licenses],
+        Object::LicenseGroup(_) | Object::AllStacks => vec![Subject::Stacks],
+        Object::Stack(name) => vec![Subject::Stack(name.clone())],
+        Object::Pool(name) => vec![Subject::Pool(name.clone())],
+        Object::Slave(id) => vec![Subject::Slave(id.clone())],
+        Object::User(name) => vec![Subject::User(name.clone())],
+        Object::Users(names) => names.iter().cloned().map(Subject::User).collect(),
+        Object::Role(name) => vec![Subject::Role(name.clone())],
+        Object::UserGroup(_) => vec![Subject::UserGroups],
+        Object::LicensedAccounts => vec![Subject::Accounts],
+        Object::SeatType(name) => vec![Subject::Seats(name.clone(), Whose::All)],
+        Object::AllSeatTypes => vec![Subject::SeatTypes],
+        Object::Seat(id) | Object::NewSeat(id, _) => vec![Subject::Seat(id)],
+        Object::Jobs(seat_type) => vec![Subject::Jobs(seat_type.clone())],
+        // `changes` adds these tables, because they need the state before the record.
+        Object::Day(_) | Object::OverQuota(_) | Object::PoolMembers(_) => Vec::new(),
+        // These have no table of their own.
+        Object::Cluster(_)
+        | Object::Policy(_)
+        | Object::Label(_)
+        | Object::PoolUid(_)
+        | Object::Host(_)
+        | Object::Source(_)
+        | Object::Provider(_) => Vec::new(),
     }
 }
 

@@ -106,22 +106,6 @@ impl GateCommand {
     }
 }
 
-impl GateEvent {
-    /// Returns the pool or host that the event is about.
-    #[must_use]
-    pub const fn object(&self) -> Option<&Name> {
-        match self {
-            GateEvent::Configured { pool, .. } | GateEvent::Opened { pool, .. } | GateEvent::Changed { pool, .. } => {
-                Some(pool)
-            }
-            GateEvent::AgentSeen { key, .. } | GateEvent::Enforced { key, .. } | GateEvent::AgentForgotten { key } => {
-                Some(&key.host)
-            }
-            GateEvent::Swept { .. } => None,
-        }
-    }
-}
-
 impl From<GateEvent> for Event {
     fn from(event: GateEvent) -> Event {
         Event::Gate(Box::new(event))

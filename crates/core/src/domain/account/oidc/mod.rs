@@ -145,25 +145,6 @@ pub enum OidcEvent {
     LoginLapsed { user: Name, token: u64, until: Moment },
 }
 
-impl OidcEvent {
-    /// Returns the user, user group or provider that the event is about.
-    #[must_use]
-    pub const fn object(&self) -> &Name {
-        match self {
-            OidcEvent::TrustSet { user: name, .. }
-            | OidcEvent::LinksSet { group: name, .. }
-            | OidcEvent::PersonSet { user: name, .. }
-            | OidcEvent::TrustMarked { user: name, .. }
-            | OidcEvent::Vouched { user: name, .. }
-            | OidcEvent::Banned { user: name, .. }
-            | OidcEvent::JobAdmitted { user: name, .. }
-            | OidcEvent::LoginLapsed { user: name, .. }
-            | OidcEvent::PeopleMoved { provider: name, .. }
-            | OidcEvent::SignedIn { user: name, .. } => name,
-        }
-    }
-}
-
 impl From<OidcEvent> for Event {
     fn from(event: OidcEvent) -> Event {
         Event::Oidc(Box::new(event))
