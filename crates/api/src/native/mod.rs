@@ -12,6 +12,7 @@ mod parameters;
 pub mod routes;
 pub mod schema;
 mod times;
+mod views;
 
 pub use handlers::cluster::settings::default_settings;
 use hyper::StatusCode;

@@ -24,6 +24,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/server/src/node", &["config", "http"]),
 ];
 
+/// The modules that the native API's handlers are built on.
+const BELOW_HANDLERS: [&str; 3] =
+    ["crates/api/src/native/explain", "crates/api/src/native/journal_view", "crates/api/src/native/views"];
+
 const DIALECTS: [&str; 6] = ["native", "splunk", "elastic", "redis", "immuta", "nuix"];
 
 /// Returns the offset and name of the segment after `prefix` in every path that begins with it. A glob is `*`.
@@ -94,6 +98,20 @@ fn imports_between_dialects(file: &File) -> Vec<Violation> {
     others.map(|(at, other)| file.violation(line_of(&code, at), format!("`{own}` must not import `{other}`"))).collect()
 }
 
+fn imports_of_handlers(file: &File) -> Vec<Violation> {
+    if !BELOW_HANDLERS.iter().any(|path| file.is_in(path)) {
+        return Vec::new();
+    }
+
+    let code = code(&file.text, false);
+    let prefixes = ["native", "super", "super::super", "super::super::super"];
+    let all = prefixes.into_iter().flat_map(|prefix| imports(&code, prefix));
+    let message = "this module must not import `handlers`; move the shared code to `native/views`";
+    all.filter(|(_, name)| name == "handlers")
+        .map(|(at, _)| file.violation(line_of(&code, at), message.to_owned()))
+        .collect()
+}
+
 #[test]
 fn modules_import_only_lower_layers() {
     let files = sources();
@@ -125,4 +143,27 @@ fn a_forbidden_import_is_found_in_every_spelling() {
     }
     let redis = snippet("crates/api/src/redis/handlers.rs", "use crate::{nuix::Seat, redis::Error};");
     assert_eq!(imports_between_dialects(&redis).len(), 1);
+}
+
+#[test]
+fn views_and_explanations_do_not_import_handlers() {
+    let files = sources();
+    for path in BELOW_HANDLERS {
+        assert!(files.iter().any(|file| file.is_in(path)), "{path} does not exist");
+    }
+    expect_none(&files.iter().flat_map(imports_of_handlers).collect::<Vec<_>>());
+}
+
+#[test]
+fn an_import_of_handlers_is_found_in_every_spelling() {
+    let check = |text| imports_of_handlers(&snippet("crates/api/src/native/explain/tables.rs", text)).len();
+    for bad in [
+        "use crate::native::handlers::done;",
+        "use crate::native::{schema, handlers};",
+        "use super::handlers::done;",
+        "fn f() { super::super::handlers::done() }",
+    ] {
+        assert_eq!(check(bad), 1, "{bad}");
+    }
+    assert_eq!(check("use crate::native::views::pool;"), 0);
 }

@@ -24,8 +24,8 @@ use quartermaster_replica::{Unavailable, View};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::volume;
 
-use super::handlers::PLAIN;
 use super::schema::Explanation;
+use super::views::PLAIN;
 use crate::Call;
 use crate::router::Result;
 

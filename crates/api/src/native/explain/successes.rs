@@ -17,7 +17,8 @@ use quartermaster_types::quantity::at_least;
 use serde_json::json;
 
 use super::{Explanation, Fill as _, MAX_ROWS, Subject, Whose, rules, tables};
-use crate::native::journal_view::{pool_name, report_status};
+use crate::native::views::pool::pool_name;
+use crate::native::views::usage::report_status;
 
 /// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
 pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {

@@ -12,8 +12,8 @@ use quartermaster_core::projection::pools;
 use serde_json::{Value, json};
 
 use super::{Explanation, Fill as _, Subject, Whose};
-use crate::native::handlers::license::standing;
-use crate::native::journal_view::pool_name;
+use crate::native::views::license::standing;
+use crate::native::views::pool::pool_name;
 
 /// Maximum number of names in one cell.
 const MAX_NAMES: usize = 20;

@@ -28,9 +28,6 @@ use crate::response::Response;
 use crate::router::Result;
 use crate::{Call, consistency};
 
-/// The query parameter that requests texts formatted for people.
-pub(super) const PLAIN: &str = "plain";
-
 /// The OpenAPI document of this API.
 pub(super) fn openapi(_call: &Call) -> Result {
     Ok(Response::ok(&super::openapi::document()))

@@ -14,12 +14,15 @@ use quartermaster_core::signing::format_name;
 use quartermaster_presentation::convert::name_list;
 use quartermaster_presentation::refusal_messages;
 
-use super::{algorithm, backup, gate, job, oidc, pool_name, report_status, seat, token_kind};
-use crate::native::handlers::accounting::adjustment;
-use crate::native::handlers::cluster::settings::settings;
-use crate::native::handlers::source;
+use super::{gate, job, oidc, seat, source};
 use crate::native::schema;
 use crate::native::schema::{Event as ApiEvent, EventTerm};
+use crate::native::views::account::token_kind;
+use crate::native::views::accounting::usage_adjustment;
+use crate::native::views::cluster::{backup, settings};
+use crate::native::views::license::algorithm;
+use crate::native::views::pool::pool_name;
+use crate::native::views::usage::report_status;
 
 /// Converts an event, taking the names of pools from `state`.
 #[expect(clippy::too_many_lines, reason = "one arm for each event, and no `_` arm")]
@@ -78,7 +81,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::DaySettled { day, totals: all } => ApiEvent::DaySettled { day: day.into(), totals: totals(&all, state) },
         Event::SlaveEdited { slave, label } => ApiEvent::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
-        Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: adjustment::view(&adjusted) },
+        Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: usage_adjustment(&adjusted) },
         Event::Gate(event) => gate::event(*event, state),
         Event::Source(event) => source::event(event),
         Event::RefusalsCounted(counted) => {

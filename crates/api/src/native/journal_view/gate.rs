@@ -3,8 +3,8 @@
 use quartermaster_core::domain::gate::GateEvent;
 use quartermaster_core::domain::state::State;
 
-use super::pool_name;
 use crate::native::schema::{Event, Percent};
+use crate::native::views::pool::pool_name;
 
 pub(super) fn event(event: GateEvent, state: &State) -> Event {
     match event {

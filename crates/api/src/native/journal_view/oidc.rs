@@ -1,9 +1,9 @@
-//! Converts trust rules, group links and their events to their API form.
+//! Converts the events about OpenID Connect to their API form.
 
-use quartermaster_core::domain::account::oidc::{GroupLink, Identity, OidcEvent, TrustRule};
+use quartermaster_core::domain::account::oidc::OidcEvent;
 
-use crate::native::schema;
 use crate::native::schema::Event;
+use crate::native::views::account::{identity, link, rule};
 
 pub(super) fn event(event: OidcEvent) -> Event {
     match event {
@@ -34,18 +34,4 @@ pub(super) fn event(event: OidcEvent) -> Event {
             Event::LoginLapsed { user: user.into(), token, until: until.into() }
         }
     }
-}
-
-pub(in crate::native) fn rule(rule: &TrustRule) -> schema::TrustRule {
-    let claims = rule.claims.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-    schema::TrustRule { provider: rule.provider.to_string(), claims }
-}
-
-pub(in crate::native) fn link(link: &GroupLink) -> schema::GroupLink {
-    schema::GroupLink { provider: link.provider.to_string(), group: link.group.to_string() }
-}
-
-pub(in crate::native) fn identity(identity: &Identity) -> schema::OidcIdentity {
-    let Identity { provider, issuer, subject } = identity;
-    schema::OidcIdentity { provider: provider.to_string(), issuer: issuer.to_string(), subject: subject.to_string() }
 }

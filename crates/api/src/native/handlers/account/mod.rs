@@ -30,8 +30,9 @@ use crate::auth::password;
 use crate::condition::etag;
 use crate::login;
 use crate::login::TokenRequest;
-use crate::native::journal_view::{self, credential, token_kind};
 use crate::native::schema;
+use crate::native::views;
+use crate::native::views::account::{credential, token_kind};
 use crate::response::Response;
 
 /// The default lifetime of an API token: one year.
@@ -172,12 +173,12 @@ pub(in crate::native) fn user(state: &State, name: &str, user: &User) -> schema:
         slave: user.slave.as_deref().map(pattern::written),
         literal_slave: user.slave.as_deref().is_some_and(pattern::is_literal),
         source: state.accounts.sources.get(name).map(ToString::to_string),
-        trust: state.accounts.oidc.rules_of(name).iter().map(journal_view::oidc::rule).collect(),
-        broad_trust: state.accounts.oidc.unintended_of(name).map(journal_view::oidc::rule).collect(),
-        intended_trust: state.accounts.oidc.intended_of(name).iter().map(journal_view::oidc::rule).collect(),
+        trust: state.accounts.oidc.rules_of(name).iter().map(views::account::rule).collect(),
+        broad_trust: state.accounts.oidc.unintended_of(name).map(views::account::rule).collect(),
+        intended_trust: state.accounts.oidc.intended_of(name).iter().map(views::account::rule).collect(),
         vouched: state.accounts.oidc.vouched_at(name).map(Into::into),
         named_in: Vec::new(),
-        person: state.accounts.oidc.person(name).map(journal_view::oidc::identity),
+        person: state.accounts.oidc.person(name).map(views::account::identity),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
         etag: etag(state, Object::User(name)),

@@ -15,8 +15,8 @@ use crate::auth::rights_of;
 use crate::condition::etag;
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
-use crate::native::journal_view::oidc;
 use crate::native::schema;
+use crate::native::views;
 use crate::response::Response;
 use crate::rights::{VOCABULARIES, names_of};
 
@@ -53,7 +53,7 @@ pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, who
         roles: name_list(&group.roles),
         member_count: group.members.len(),
         members: whole.then(|| name_list(&group.members)),
-        links: state.accounts.oidc.links_of(name).iter().map(oidc::link).collect(),
+        links: state.accounts.oidc.links_of(name).iter().map(views::account::link).collect(),
         left: Vec::new(),
         etag: etag(state, Object::UserGroup(name)),
     }

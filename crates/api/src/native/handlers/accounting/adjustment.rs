@@ -1,6 +1,6 @@
 //! `PUT /usage/adjustments`: corrects the usage of a day.
 
-use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage, Adjustment};
+use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
@@ -13,6 +13,7 @@ use super::period;
 use crate::error::BadRequest;
 use crate::native::handlers::{Call, Result, bad_body, done};
 use crate::native::schema::{NewAdjustment, UsageAdjustment};
+use crate::native::views::accounting::usage_adjustment;
 use crate::submit::origin;
 
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
@@ -40,7 +41,7 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
 
 /// Rejects a request that is probably meant to replace or remove an adjustment, but names another index.
 fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
-    let all = adjustment::between(&call.view().state, day, day).map(view);
+    let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
     let of_pool: Vec<UsageAdjustment> = all.filter(|other| other.pool == request.pool).collect();
     let Some(other) = of_pool.first() else { return Ok(()) };
 
@@ -59,7 +60,7 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
 fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     let Some(index) = &request.index else { return Ok(()) };
     let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);
-    let all = adjustment::between(&call.view().state, day, day).map(view);
+    let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
     let of_other_pools = all.filter(|other| other.index == request.index && other.pool != request.pool);
     let left = reported.saturating_add_signed(of_other_pools.map(|other| other.bytes).fold(0, i64::saturating_add));
 
@@ -67,15 +68,4 @@ fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
         return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(left))));
     }
     Ok(())
-}
-
-pub(in crate::native) fn view(adjustment: &Adjustment) -> UsageAdjustment {
-    let Adjustment { target, pool_name, bytes, reason } = adjustment;
-    UsageAdjustment {
-        day: target.day.into(),
-        pool: target.pool.is_some().then(|| pool_name.to_string()),
-        index: target.index.as_ref().map(ToString::to_string),
-        bytes: *bytes,
-        reason: reason.to_string(),
-    }
 }

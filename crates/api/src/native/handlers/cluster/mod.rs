@@ -19,8 +19,8 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable, needs_upgrade};
 
 use super::{Call, Result, bad_body, done};
-use crate::native::journal_view::backup;
 use crate::native::schema::MemberRole;
+use crate::native::views::cluster::backup;
 use crate::native::{as_of, schema};
 use crate::response::Response;
 

@@ -1,11 +1,9 @@
 //! Handlers for the cluster's settings and policies.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
-use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
@@ -18,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::condition::etag;
 use crate::native::handlers::{Call, Result, bad_body, missing};
 use crate::native::schema;
+use crate::native::views::cluster::settings;
 use crate::response::Response;
 
 /// Maximum time that the response to a zone change waits for the current day's new end.
@@ -84,25 +83,5 @@ fn all(state: &State) -> schema::Settings {
         backup_keep: Some(state.backups.keep),
         etag: etag(state, Object::Settings),
         ..settings(&state.settings)
-    }
-}
-
-/// Settings as the API and the journal show them, without the policies.
-pub(in crate::native) fn settings(settings: &Settings) -> schema::Settings {
-    schema::Settings {
-        zone: settings.zone.to_string(),
-        retention_days: settings.retention_days,
-        retention_bytes: settings.retention_bytes,
-        report_interval_ms: settings.report_interval_ms,
-        silent_after_ms: settings.silent_after_ms,
-        squash_threshold: settings.squash_threshold,
-        lockout_failures: settings.lockout_failures,
-        lockout_ms: settings.lockout_ms,
-        session_ms: settings.session_ms,
-        policies: BTreeMap::new(),
-        day_ends: None,
-        backup_every_ms: None,
-        backup_keep: None,
-        etag: None,
     }
 }

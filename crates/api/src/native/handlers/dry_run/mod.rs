@@ -12,9 +12,9 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::changes::{self, Change};
 use serde_json::{Map, Value, json};
 
-use super::license::standing;
 use super::{Call, Result};
 use crate::native::schema;
+use crate::native::views::license::standing;
 use crate::response::{Content, Response};
 use crate::submit::Preview;
 

@@ -21,9 +21,8 @@ use super::account::list_after;
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
 use crate::error::ApiError;
-use crate::native::journal_view::algorithm;
 use crate::native::schema;
-use crate::native::schema::LicenseState;
+use crate::native::views::license::{algorithm, standing};
 use crate::response::Response;
 use crate::submit::Preview;
 
@@ -118,15 +117,6 @@ fn id_in_path(call: &Call) -> Result<LicenseId> {
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
     let found = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
     found.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
-}
-
-pub(in crate::native) const fn standing(standing: LicenseStatus) -> LicenseState {
-    match standing {
-        LicenseStatus::Valid => LicenseState::Valid,
-        LicenseStatus::Expired => LicenseState::Expired,
-        LicenseStatus::NotYetValid => LicenseState::NotYetValid,
-        LicenseStatus::Untrusted => LicenseState::Untrusted,
-    }
 }
 
 fn license(license: &License, state: &State, installed: bool) -> schema::License {

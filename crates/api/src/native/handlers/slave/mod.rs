@@ -12,12 +12,13 @@ use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
 
 use super::list::{self, Rows};
 use super::pool::owned;
-use super::{Call, PLAIN, Result, done, missing};
+use super::{Call, Result, done, missing};
 use crate::auth::AuthError;
 use crate::condition::quoted;
 use crate::error::BadRequest;
 use crate::native::fast_json::write;
 use crate::native::schema;
+use crate::native::views::PLAIN;
 use crate::response::Response;
 
 /// The supported sort orders for slaves.

@@ -11,8 +11,8 @@ use quartermaster_core::projection::sources::{
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 
-use super::verdict;
 use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, limit_text};
+use crate::native::views;
 
 /// How long a source must be unreadable before it is listed, so that a single failure is ignored.
 const UNREAD_MS: u64 = 3 * 60_000;
@@ -75,7 +75,7 @@ fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<AttentionItem> {
         let (text, step) = ("the server has no valid license", "install a license on that server");
         return Vec::from_iter((!is_explained).then(|| about(name, Severity::Error, "source_unlicensed", text, step)));
     }
-    let counted = |one: &Warnings| format!("{} has {}", one.meter, verdict::warnings(one));
+    let counted = |one: &Warnings| format!("{} has {}", one.meter, views::source::warnings(one));
     if verdict.violation {
         let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
         let cause = cause.map(|one| format!(": {}", counted(one))).unwrap_or_default();

@@ -17,9 +17,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::source::verdict::Verdict;
-use quartermaster_core::domain::source::{
-    Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
-};
+use quartermaster_core::domain::source::{Description, Meter, Reading, Source, SourceCommand, SourceLicense};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::demand::Records;
@@ -36,6 +34,7 @@ use super::seat::binding;
 use super::{Call, Result, bad_body, done, missing};
 use crate::native::schema;
 use crate::native::schema::{SourceKind, SourceProblem};
+use crate::native::views::source::{license, meter, source_verdict};
 use crate::response::Response;
 
 /// The default number of days of history.
@@ -254,63 +253,10 @@ fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
         next_expiry: expiries(source, now).map(|license| license.expires).min().map(Into::into),
         licenses: source.description.licenses.iter().map(license).collect(),
         meters: source.description.meters.iter().map(with_value).collect(),
-        verdict: (*source.verdict != Verdict::default()).then(|| verdict::shown(&source.verdict)),
+        verdict: (*source.verdict != Verdict::default()).then(|| source_verdict(&source.verdict)),
     }
 }
 
 fn problem(word: &str) -> Option<SourceProblem> {
     (!word.is_empty()).then(|| word.into())
-}
-
-fn license(license: &SourceLicense) -> schema::SourceLicense {
-    schema::SourceLicense {
-        id: license.id.to_string(),
-        label: license.label.to_string(),
-        kind: license.kind.to_string(),
-        starts: (license.starts > Moment(0)).then(|| license.starts.into()),
-        expires: license.expires.unless_never(),
-        meter: license.meter.to_string(),
-        amount: license.amount,
-        unit: license.unit.to_string(),
-    }
-}
-
-fn meter(Meter { name, unit, daily, limit }: &Meter) -> schema::SourceMeter {
-    let (name, unit) = (name.to_string(), unit.to_string());
-    schema::SourceMeter { name, unit, daily: *daily, limit: *limit, used: None, read_at: None }
-}
-
-/// Converts a source event to its API form.
-pub(in crate::native) fn event(event: SourceEvent) -> schema::Event {
-    let source = event.source().to_string();
-    match event {
-        SourceEvent::Described { description, .. } => schema::Event::SourceDescribed {
-            source,
-            licenses: description.licenses.iter().map(license).collect(),
-            meters: description.meters.iter().map(meter).collect(),
-        },
-        SourceEvent::Read { reading, .. } => schema::Event::SourceRead {
-            source,
-            day: reading.day.map(Into::into),
-            problem: (!reading.problem.is_empty()).then(|| reading.problem.to_string()),
-            values: reading.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
-        },
-        SourceEvent::Assessed { verdict, .. } => {
-            schema::Event::SourceAssessed { source, verdict: verdict::shown(&verdict) }
-        }
-        SourceEvent::Amended { amendment, .. } => schema::Event::SourceAmended {
-            source,
-            licenses: amendment.put.licenses.iter().map(license).collect(),
-            meters: amendment.put.meters.iter().map(meter).collect(),
-            removed_licenses: amendment.removed_licenses.into_iter().map(String::from).collect(),
-            removed_meters: amendment.removed_meters.into_iter().map(String::from).collect(),
-        },
-        SourceEvent::Surveyed { changes, .. } => schema::Event::SourceRead {
-            source,
-            day: changes.reading.day.map(Into::into),
-            problem: None,
-            values: changes.values.into_iter().filter_map(|(meter, value)| Some((meter.into(), value?))).collect(),
-        },
-        SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
-    }
 }

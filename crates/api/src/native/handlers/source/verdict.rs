@@ -1,4 +1,4 @@
-//! Converts the verdicts of sources between their API form and their stored form.
+//! Converts the verdicts of sources from their API form to their stored form.
 
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 
@@ -24,23 +24,4 @@ pub(in crate::native) fn stored(verdict: SourceVerdict) -> Verdict {
         messages: messages.into_iter().map(message).collect(),
         estimated: estimated.into_iter().map(Into::into).collect(),
     }
-}
-
-pub(in crate::native) fn shown(verdict: &Verdict) -> SourceVerdict {
-    let message = |one: &Message| SourceMessage {
-        severity: one.severity.as_str().into(),
-        text: one.text.to_string(),
-        needs_attention: one.needs_attention,
-    };
-    SourceVerdict {
-        unlicensed: verdict.unlicensed,
-        violation: verdict.violation,
-        warnings: verdict.warnings.iter().map(warnings).collect(),
-        messages: verdict.messages.iter().map(message).collect(),
-        estimated: verdict.estimated.iter().map(ToString::to_string).collect(),
-    }
-}
-
-pub(in crate::native) fn warnings(one: &Warnings) -> SourceWarnings {
-    SourceWarnings { meter: one.meter.to_string(), count: one.count, limit: one.limit, window_days: one.window_days }
 }

@@ -21,9 +21,10 @@ use quartermaster_replica::{Consistency, MemberStatus};
 
 use super::{Call, Result, bad_body};
 use crate::native::fast_json::{read, write};
-use crate::native::journal_view::{pool_name, report_status};
 use crate::native::schema;
 use crate::native::schema::moment;
+use crate::native::views::pool::pool_name;
+use crate::native::views::usage::report_status;
 use crate::request::Head;
 use crate::request_metrics::RequestMetrics;
 use crate::response::Response;

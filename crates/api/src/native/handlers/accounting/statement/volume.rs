@@ -10,12 +10,12 @@ use quartermaster_core::projection::breakdown::{Breakdown, By};
 use quartermaster_core::projection::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
 
-use super::super::adjustment::view;
 use super::super::period::late_reports_note;
 use super::{Call, Gaps, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
 use crate::native::schema::{Statement, StatementIndex, StatementPool, UsageAdjustment};
+use crate::native::views::accounting::usage_adjustment;
 
 pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
     let state = &*call.view().state;
@@ -116,5 +116,5 @@ fn adjustments(
             && owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
     };
     let all = period.recent_days(state).flat_map(|day| adjustment::between(state, day, day));
-    all.filter(|one| is_listed(one.target.pool)).map(view).collect()
+    all.filter(|one| is_listed(one.target.pool)).map(usage_adjustment).collect()
 }
