@@ -64,8 +64,8 @@ MUTANTS = [
     Mutant(
         "a write holds the view that let it in",
         "crates/api/src/submit.rs",
-        "self.view.take().map_or(",
-        "self.view.as_ref().map_or(",
+        "        self.view = None;\n",
+        "",
         [PURE],
     ),
     Mutant(

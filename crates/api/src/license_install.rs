@@ -6,9 +6,8 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, LicenseId};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::signing::{LicenseError, read_license};
-use quartermaster_replica::{Consistency, Reply, metrics, needs_upgrade};
+use quartermaster_replica::{Consistency, Reply, metrics};
 
 use super::Call;
 use super::error::ApiError;

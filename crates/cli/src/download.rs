@@ -10,7 +10,7 @@ use quartermaster_system::durable;
 use quartermaster_system::room::{self, CheckedWriter, Keep};
 
 use super::files::cannot_write;
-use super::{Failure, files, print};
+use super::{Failure, print};
 
 /// An incomplete download.
 pub struct Part {

@@ -6,7 +6,6 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use quartermaster_system::durable::{self, PRIVATE, PUBLIC};
-use quartermaster_system::open_files::lock;
 use quartermaster_types::text;
 
 use super::Failure;

@@ -8,7 +8,7 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
 use quartermaster_core::domain::name::Name;
-use quartermaster_presentation::credentials::{InvalidLength, check_password as check};
+use quartermaster_presentation::credentials::InvalidLength;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -147,6 +147,8 @@ impl Hasher {
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_presentation::credentials::check_password;
+
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -188,9 +190,9 @@ mod tests {
 
     #[test]
     fn a_password_has_8_to_1024_bytes() {
-        assert!(check("1234567").is_err());
-        assert!(check("12345678").is_ok());
-        assert!(check(&"x".repeat(1024)).is_ok());
-        assert!(check(&"x".repeat(1025)).is_err());
+        assert!(check_password("1234567").is_err());
+        assert!(check_password("12345678").is_ok());
+        assert!(check_password(&"x".repeat(1024)).is_ok());
+        assert!(check_password(&"x".repeat(1025)).is_err());
     }
 }

@@ -25,7 +25,7 @@ use super::request::Head;
 use super::response::Response;
 use super::router::{self, Result, Route, Router, Template};
 use super::{Call, Context, Dialect};
-use crate::auth::{AuthError, Credentials, token};
+use crate::auth::{AuthError, Credentials};
 
 /// The server version that clients see. Clients of versions 8 and 9 both work with a version 9 server.
 pub(super) const VERSION: &str = "9.1.0";

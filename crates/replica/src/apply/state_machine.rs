@@ -11,7 +11,6 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::Intent;
-use quartermaster_core::domain::engine::ledger;
 use quartermaster_core::domain::engine::ledger::Applied;
 use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;

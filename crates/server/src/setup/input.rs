@@ -5,7 +5,6 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_presentation::address;
 
 use super::SetupError;
-use crate::node;
 
 /// Returns the names for a node's API certificate: `given`, or the host of `api` if that is empty, plus loopback.
 pub fn certificate_hosts(given: Vec<String>, api: &str) -> Result<Vec<String>, SetupError> {

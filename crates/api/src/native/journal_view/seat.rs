@@ -5,7 +5,6 @@
 
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
-use quartermaster_presentation::convert::seat_rules as rules;
 
 use crate::native::schema::Event;
 

@@ -21,18 +21,16 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::seats;
 use quartermaster_presentation::convert::name_list;
-use quartermaster_replica::{Consistency, needs_upgrade};
+use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
 use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing};
-use crate::auth::password;
 use crate::condition::etag;
 use crate::login;
 use crate::login::TokenRequest;
-use crate::native::schema;
-use crate::native::views;
 use crate::native::views::account::{credential, token_kind};
+use crate::native::{schema, views};
 use crate::response::Response;
 
 /// The default lifetime of an API token: one year.

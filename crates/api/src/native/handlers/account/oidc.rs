@@ -6,11 +6,10 @@ use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::{group_link, trust_rule};
 use quartermaster_presentation::health::{Advice as _, item, quoted};
-use quartermaster_replica::{Reply, needs_upgrade};
+use quartermaster_replica::Reply;
 
 use super::user_group;
 use crate::auth::oidc::{Claims, Provider};

@@ -15,8 +15,7 @@ use crate::auth::rights_of;
 use crate::condition::etag;
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
-use crate::native::schema;
-use crate::native::views;
+use crate::native::{schema, views};
 use crate::response::Response;
 use crate::rights::{VOCABULARIES, names_of};
 

@@ -2,11 +2,9 @@
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::needs_upgrade;
 use quartermaster_types::quantity::volume;
 
 use super::period;

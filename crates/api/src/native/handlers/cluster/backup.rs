@@ -9,8 +9,6 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
-use quartermaster_replica::needs_upgrade;
 use tokio::sync::mpsc;
 
 use crate::backup::{Head, write};

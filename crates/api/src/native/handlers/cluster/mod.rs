@@ -13,10 +13,9 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable, needs_upgrade};
+use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable};
 
 use super::{Call, Result, bad_body, done};
 use crate::native::schema::MemberRole;

@@ -9,7 +9,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_presentation::convert::domain_changes;
-use quartermaster_replica::{Consistency, needs_upgrade};
+use quartermaster_replica::Consistency;
 use quartermaster_system::zone::is_zone;
 use tokio::time::{Instant, sleep};
 

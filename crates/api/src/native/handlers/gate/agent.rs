@@ -13,7 +13,7 @@ use quartermaster_core::projection::sources::one_line;
 use quartermaster_presentation::health::{Advice as _, item};
 
 use crate::native::handlers::list::Rows;
-use crate::native::handlers::{Call, Result, bad_body, done, gate, list, missing};
+use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
 use crate::native::schema::{AttentionItem, Severity, Topic};
 

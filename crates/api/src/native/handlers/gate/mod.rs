@@ -8,11 +8,9 @@ use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::enforcement::{self, GateState};
 use quartermaster_core::domain::gate::policy::{self, GatePolicy, PolicyChange};
 use quartermaster_core::domain::pool::{Pool, Quota};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::needs_upgrade;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::duration;
 

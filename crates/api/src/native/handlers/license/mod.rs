@@ -7,14 +7,13 @@ use quartermaster_core::domain::license::stack::Stack;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::groups::{self, GroupView};
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{name_list, term};
-use quartermaster_replica::{Reply, needs_upgrade};
+use quartermaster_replica::Reply;
 use quartermaster_types::text;
 
 use super::account::list_after;

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyper::StatusCode;
 use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
 use quartermaster_core::domain::rules::Rules;
@@ -15,7 +14,6 @@ use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_core::projection::pools::{self, PoolView};
-use quartermaster_replica::needs_upgrade;
 use quartermaster_types::quantity;
 
 use super::account::list_after;

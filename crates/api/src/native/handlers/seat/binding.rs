@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
 use quartermaster_core::domain::seat::{SeatCommand, bound_queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
-use quartermaster_replica::needs_upgrade;
 use quartermaster_types::duration::rough;
 
 use crate::native::handlers::{Call, Result, done, seat};

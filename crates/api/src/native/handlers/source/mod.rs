@@ -26,7 +26,7 @@ use quartermaster_core::projection::sources::{current, expiries, meter_named, st
 use quartermaster_core::projection::statement::Period;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::{Consistency, needs_upgrade};
+use quartermaster_replica::Consistency;
 
 use super::accounting::period;
 use super::list::{self, Rows};
