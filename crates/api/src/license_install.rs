@@ -7,7 +7,7 @@ use quartermaster_core::domain::license::{License, LicenseId};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::{LicenseError, read_license};
-use quartermaster_replica::{Consistency, Reply, metrics};
+use quartermaster_replica::{Consistency, Reply, check_rules_version, metrics};
 
 use super::Call;
 use super::error::ApiError;
@@ -28,6 +28,10 @@ impl Call {
             other => other?,
         };
         if let Some(terms) = license.program() {
+            // Until the cluster is upgraded, a license for the right site would not help.
+            let install = Command::InstallLicense { license: Box::new(license.clone()), replaced: None };
+            check_rules_version(self.view().state.rules, &install)?;
+
             let site = self.cx.site();
             if !site.is_some_and(|site| terms.sites.contains(&site)) {
                 return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex(&site)) }.into());

@@ -5,6 +5,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::check_rules_version;
 use quartermaster_types::quantity::volume;
 
 use super::period;
@@ -19,12 +20,22 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let state = &call.view().state;
 
     let reason = origin(&call.head)?.reason;
+    let day = period::day_of(request.day);
+    let command = Command::AdjustUsage(Box::new(AdjustUsage {
+        day,
+        pool: request.pool.as_deref().map(Into::into),
+        index: request.index.as_deref().map(Into::into),
+        bytes: request.bytes,
+        reason: reason.clone(),
+    }));
+
+    // The checks below read data that older rules do not keep, so their errors would mislead.
+    check_rules_version(state.rules, &command)?;
     if reason.is_empty() {
         let what = "an adjustment requires a reason (--reason on the command line)".to_owned();
         return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what }.into());
     }
 
-    let day = period::day_of(request.day);
     let first = adjustment::first_day(state);
     if day < first || day > state.calendar.today {
         return Err(bad_body(format!("the day must be between {first} and today, {}", state.calendar.today)));
@@ -32,9 +43,7 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     check_others(call, day, &request)?;
     check_index(call, day, &request)?;
 
-    let NewAdjustment { pool, index, bytes, .. } = request;
-    let adjust = AdjustUsage { day, pool: pool.map(Into::into), index: index.map(Into::into), bytes, reason };
-    call.submit(Command::AdjustUsage(Box::new(adjust)), &body).await.map(|_| done())
+    call.submit(command, &body).await.map(|_| done())
 }
 
 /// Rejects a request that is probably meant to replace or remove an adjustment, but names another index.
