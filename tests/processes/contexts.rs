@@ -163,20 +163,19 @@ fn an_unreadable_contexts_file_is_reported_and_never_replaced() {
     let home = &cluster.path("home");
     let file = write_contexts(home);
     let before = fs::read(&file).unwrap();
-    for (path, mode) in [(&cluster.path(""), 0o755), (&file.with_file_name(""), 0o777), (&file, 0o000)] {
-        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-    }
-    // Other users may not have access to the build directory.
-    let program = cluster.path("quartermaster");
-    Command::new("install").arg(BINARY).arg(&program).run().succeeds();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o000)).unwrap();
 
     let logout_at = format!("logout --addr {}", cluster.nodes[0].url());
     for (line, code) in [("context list", 2), ("logout", 2), (&logout_at, 2), (&login(&cluster), 0)] {
-        let mut command = Command::new(&program).args(line).env("HOME", home);
-        // Root can read any file.
-        if is_root() {
-            command = command.user(NOBODY);
-        }
+        // Root can read any file, unless it gives up these capabilities. Another user could not load a prebuilt RocksDB
+        // from root's cache.
+        let dropped = "-dac_override,-dac_read_search";
+        let program = if is_root() {
+            Command::new("setpriv").args(format!("--bounding-set={dropped} --inh-caps={dropped}")).arg(BINARY)
+        } else {
+            Command::new(BINARY)
+        };
+        let command = program.args(line).env("HOME", home);
         command.run().exits(code).prints_to_stderr(&format!("cannot read {}", file.display()));
     }
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();

@@ -9,7 +9,6 @@ use serde_json::json;
 
 use crate::files::{copy, flip};
 use crate::harness::{Cluster, DEFAULT_POOL};
-use crate::node::tail;
 
 /// Each record of the write-ahead log begins at a multiple of this many bytes.
 const WAL_PAGE: u64 = 4096;
@@ -204,14 +203,9 @@ fn the_leader_rejects_a_rolled_back_disk() {
     cluster.nodes[victim].kill();
     put_back(&old, &data);
     let leader = cluster.leader();
-    let (from, own) = (cluster.nodes[leader].log_length(), cluster.nodes[victim].log_length());
     cluster.nodes[victim].start();
-    wait_for("the node stays down, or the leader refuses it", || {
-        let leader_log = cluster.nodes[leader].log_text()[from..].to_owned();
-        let victim_log = cluster.nodes[victim].log_text()[own..].to_owned();
-        let down = victim_log.contains("disk was rolled back") && victim_log.contains("cannot continue");
-        if down || leader_log.contains("its disk was rolled back") { Ok(()) } else { Err(tail(&victim_log)) }
-    });
+    cluster.nodes[victim].wait_for_exit().exits(1);
+    cluster.nodes[victim].wait_for_log("disk was rolled back");
     cluster.report("SINCE", 1);
 
     // it is no part of a quorum: with the other follower gone, the leader acknowledges nothing

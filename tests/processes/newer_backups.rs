@@ -54,16 +54,14 @@ fn a_backup_from_a_newer_cluster_is_kept_with_a_warning() {
 }
 
 #[test]
-fn a_damaged_backup_never_replaces_the_previous_one() {
+fn a_damaged_backup_is_not_kept() {
     let mut modified = unloadable_backup("9.0.0", NEWEST_RULES + 1);
     let position = memchr::memmem::find(&modified, DATABASE).unwrap();
     modified[position] ^= 1;
 
     for backup in [modified, unloadable_backup(VERSION, NEWEST_RULES), unloadable_backup("0.5.0", 9)] {
         let folder = temp_dir();
-        fs::write(folder.path().join("saved"), "previous").unwrap();
-
         save(folder.path(), &backup).exits(6);
-        assert_eq!(fs::read_to_string(folder.path().join("saved")).unwrap(), "previous");
+        assert!(!folder.path().join("saved").exists());
     }
 }

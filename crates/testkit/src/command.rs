@@ -3,7 +3,6 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write as _};
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{self, Child, ChildStdout, Stdio};
 
@@ -61,12 +60,6 @@ impl Command {
 
     pub fn current_dir(mut self, directory: impl AsRef<Path>) -> Command {
         self.0.current_dir(directory);
-        self
-    }
-
-    /// Sets the user and group ID, which requires root.
-    pub fn user(mut self, id: u32) -> Command {
-        self.0.uid(id).gid(id);
         self
     }
 
