@@ -2,7 +2,7 @@
 //! list of nodes, fails over between them, and retries without applying a write twice. The CLI is built on it.
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), ClientError> {
+//! # async fn example() -> Result<(), quartermaster_client::ClientError> {
 //! use quartermaster_client::{Client, ClientConfig};
 //!
 //! let client = Client::new(ClientConfig::new(["http://127.0.0.1:8089", "http://127.0.0.1:8189"]))?;
@@ -33,7 +33,7 @@
 //! sequence numbers begins a new epoch.
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), ClientError> {
+//! # async fn example() -> Result<(), quartermaster_client::ClientError> {
 //! use quartermaster_client::{Client, ClientConfig, Credential, Pace, Report, Row, Secret};
 //!
 //! let mut config = ClientConfig::new(["https://n1:8089", "https://n2:8089", "https://n3:8089"]);
