@@ -72,6 +72,8 @@ mod attempt;
 mod cluster;
 mod connect_timeout;
 mod download;
+#[doc(hidden)]
+pub mod environment;
 mod error;
 #[doc(hidden)]
 pub mod http;
@@ -243,6 +245,7 @@ pub struct Client {
 #[derive(Clone)]
 struct Inner {
     http: reqwest::Client,
+    environment: Option<Arc<dyn environment::Environment>>,
     proxy: Option<Proxy>,
     nodes: Vec<Url>,
     /// Index of the node that responded last.
@@ -319,6 +322,23 @@ impl Client {
         server_name: Option<&str>,
         simulation: Simulation,
     ) -> Result<Client, ClientError> {
+        let mut used_proxy = None;
+        let client = Client::assemble(&config, |needs_tls| {
+            if needs_tls {
+                used_proxy.clone_from(&proxy);
+            }
+            http::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)
+        })?;
+
+        let keeps_connections = simulation.keeps_connections;
+        Ok(client.with_inner(Inner { proxy: used_proxy, keeps_connections, ..Inner::clone(&client.inner) }))
+    }
+
+    /// Checks the configuration, and creates a client. `new_pool` is told whether any node needs TLS.
+    fn assemble(
+        config: &ClientConfig,
+        new_pool: impl FnOnce(bool) -> Result<reqwest::Client, ClientError>,
+    ) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
         if !(1..=MAX_NODES).contains(&nodes.len()) {
             return Err(ClientError::Config(format!("expected 1 to {MAX_NODES} nodes, found {}", nodes.len())));
@@ -328,13 +348,14 @@ impl Client {
         }
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: http::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)?,
-            keeps_connections: simulation.keeps_connections,
-            proxy: proxy.filter(|_| needs_tls),
+            http: new_pool(needs_tls)?,
+            environment: None,
+            keeps_connections: false,
+            proxy: None,
             has_own_ca: config.ca_pem.is_some(),
             nodes,
             preferred: Arc::default(),
-            credential: config.credential,
+            credential: config.credential.clone(),
             id_token: None,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
@@ -383,7 +404,7 @@ impl Client {
     /// node.
     #[must_use]
     pub fn with_random_start(self) -> Client {
-        let random = usize::from(uuid::Uuid::new_v4().as_bytes()[0]);
+        let random = usize::from(self.random());
         self.prefer(random % self.inner.nodes.len());
         self
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::send::jittered;
+use super::environment::{jittered, random};
 use super::{Acknowledged, ClientError};
 
 /// Delay after the first failure.
@@ -38,7 +38,7 @@ impl Pace {
     pub fn failed(&mut self, asked: Option<Duration>) -> Duration {
         let pause = MIN_BACKOFF * 2_u32.saturating_pow(self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
-        jittered(pause.min(MAX_BACKOFF)).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
+        jittered(pause.min(MAX_BACKOFF), random()).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
     }
 }
 

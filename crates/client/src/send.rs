@@ -8,10 +8,11 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValu
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::http::{HttpError, read_body};
+use super::environment::Failure;
+use super::http::read_body;
 use super::{
     ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, AttemptKind, CONNECT_TIMEOUT, Client,
-    ClientError, Credential, Reply, Request, UNREACHABLE_TIMEOUT, connect_timeout, display_url,
+    ClientError, Credential, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
 };
 
 /// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
@@ -162,7 +163,7 @@ impl Client {
                 return Err(tries.give_up(&request));
             }
 
-            let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
+            let wait = self.jittered(pause).max(tries.retry_after.unwrap_or_default());
             if Instant::now() + wait + MIN_TIME_LEFT >= last_round {
                 return Err(tries.give_up(&request));
             }
@@ -235,9 +236,9 @@ impl Client {
 
         let turn = AddressTurn::begin(&self.inner.nodes[node]);
         let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
-        let response = match timeout_at(attempt, connect_timeout::send(http, connect_by)).await {
+        let response = match timeout_at(attempt, self.exchange(http, connect_by)).await {
             Ok(Ok(response)) => response,
-            Ok(Err(error)) => return self.interpret_failure(node, &error.into()),
+            Ok(Err(error)) => return self.interpret_failure(node, error),
             Err(_) => return AttemptResult::Lost("timed out waiting for a response".to_owned()),
         };
         match proxy_turn {
@@ -285,7 +286,7 @@ impl Client {
         let write_unknown = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
         let body = match timeout_at(attempt, read_body(response, ANSWER_BYTES)).await {
             Ok(Ok(body)) => Bytes::from(body),
-            Ok(Err(error)) => return self.interpret_failure(node, &error),
+            Ok(Err(error)) => return self.interpret_failure(node, error.into()),
             Err(_) => return AttemptResult::Lost("timed out while reading the response".to_owned()),
         };
         if (200..300).contains(&status) {
@@ -296,16 +297,15 @@ impl Client {
     }
 
     /// Interprets an attempt that got no complete response.
-    fn interpret_failure(&self, node: usize, error: &HttpError) -> AttemptResult {
-        let why = error.to_string();
+    fn interpret_failure(&self, node: usize, error: Failure) -> AttemptResult {
         match error {
-            HttpError::NotConnected(_) => AttemptResult::NotConnected(why),
-            HttpError::ConnectTimedOut(_) => AttemptResult::ConnectTimedOut(why),
-            HttpError::Interrupted(_) => AttemptResult::Lost(why),
-            HttpError::InvalidRequest(_) => {
+            Failure::NotConnected(why) => AttemptResult::NotConnected(why),
+            Failure::ConnectTimedOut(why) => AttemptResult::ConnectTimedOut(why),
+            Failure::Interrupted(why) => AttemptResult::Lost(why),
+            Failure::Invalid(why) => {
                 AttemptResult::Final(Err(ClientError::Config(format!("cannot send the request: {why}"))))
             }
-            HttpError::TooLarge(_) => {
+            Failure::TooLarge(why) => {
                 AttemptResult::Final(Err(ClientError::Strange { node: display_url(&self.inner.nodes[node]), why }))
             }
         }
@@ -459,11 +459,4 @@ fn node_urls(headers: &HeaderMap) -> Vec<String> {
 /// Parses the `Retry-After` header, which nodes always send in seconds and never as a date.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok().map(Duration::from_secs)
-}
-
-/// Returns a random delay between half of `pause` and all of it, so that the clients of a failed node do not all retry
-/// at once.
-pub(crate) fn jittered(pause: Duration) -> Duration {
-    let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
-    pause / 2 + pause * random / 512
 }

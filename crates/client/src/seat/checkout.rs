@@ -6,7 +6,6 @@ use quartermaster_types::duration::millis;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::{PLACE_EXPIRED, SeatError, SeatRequest, is_unserved};
-use crate::send::jittered;
 use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Request};
 
@@ -168,7 +167,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     /// Waits without a connection. The jitter spreads the jobs of an array, which all started together.
     async fn wait_until_heartbeat(&self) {
         let interval = self.seat.as_ref().map_or(MAX_LONG_POLL, heartbeat_interval);
-        sleep_until(self.deadline.min(self.renewed + interval * 3 / 4 + jittered(interval / 4))).await;
+        sleep_until(self.deadline.min(self.renewed + interval * 3 / 4 + self.client.jittered(interval / 4))).await;
     }
 
     /// Waits until a retry may succeed.
@@ -263,7 +262,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         let (product, filter, value, limit) = match error.refusal() {
             Some(Refusal::SeatsPerUser { r#type, user, limit, .. }) => (r#type, "user", user, limit),
             Some(Refusal::SeatsPerAddress { r#type, address, limit, .. }) => (r#type, "address", address, limit),
-            _ => return sleep(jittered(backoff)).await,
+            _ => return sleep(self.client.jittered(backoff)).await,
         };
 
         // Poll with reads, because each refused checkout would add a record to the journal.
@@ -273,7 +272,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         loop {
             let page = self.client.send(list.clone()).await.and_then(|reply| reply.read::<Page<Seat>>());
             if page.as_ref().is_err_and(|error| !is_unserved(error)) {
-                return sleep(jittered(backoff)).await;
+                return sleep(self.client.jittered(backoff)).await;
             }
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
                 return sleep(pause).await;
@@ -281,7 +280,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
             pause = Duration::ZERO;
             // Thousands of jobs may be waiting for the same limit, so the checks slow down.
-            sleep(jittered(started.elapsed().min(2 * MAX_LONG_POLL)).max(PAUSE)).await;
+            sleep(self.client.jittered(started.elapsed().min(2 * MAX_LONG_POLL)).max(PAUSE)).await;
         }
     }
 

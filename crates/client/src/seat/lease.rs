@@ -37,11 +37,6 @@ pub(super) struct Lease {
     rejection: Option<ProofError>,
 }
 
-#[expect(clippy::disallowed_methods, reason = "only this clock shows that the machine has slept")]
-fn wall() -> SystemTime {
-    SystemTime::now()
-}
-
 fn length(seat: &Seat) -> Duration {
     let ms = seat.ends.zip(seat.last_beat).map(|(ends, beat)| ends.millis().saturating_sub(beat.millis()));
     ms.map_or(FOREVER, Duration::from_millis).min(FOREVER)
@@ -80,7 +75,7 @@ impl Lease {
             length: length(&response.seat),
             seat: response.seat,
             began: requested,
-            began_on_wall: wall() - requested.elapsed(),
+            began_on_wall: user.wall_clock() - requested.elapsed(),
             is_lost: false,
             cluster: None,
             verified: None,
@@ -102,7 +97,7 @@ impl Lease {
     }
 
     fn age(&self) -> Duration {
-        self.began.elapsed().max(wall().duration_since(self.began_on_wall).unwrap_or_default())
+        self.began.elapsed().max(self.user.wall_clock().duration_since(self.began_on_wall).unwrap_or_default())
     }
 
     /// Renews the seat until it is lost. The deadline is local, so a hanging request cannot delay the loss.
@@ -144,7 +139,7 @@ impl Lease {
         let pause = (self.length / 50).min(PAUSE);
         loop {
             let sent = Instant::now();
-            let sent_on_wall = wall();
+            let sent_on_wall = self.user.wall_clock();
             match self.heartbeat(request_timeout).await {
                 Ok(Some(seat)) => self.seat = seat,
                 Ok(None) => return self.replace().await,

@@ -9,7 +9,8 @@ use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::engine::ledger::Ledger;
+use quartermaster_core::domain::engine::deadline::next_deadline;
+use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::time::Stamp;
@@ -70,6 +71,17 @@ impl InMemory {
         self.lock().stamp = stamp;
     }
 
+    /// Applies empty batches until nothing more is due, as a leader does.
+    pub fn tick(&self) {
+        let mut inner = self.lock();
+        while inner.stamp.after_outage || next_deadline(&inner.ledger.state) <= inner.stamp.at {
+            if inner.apply(None).is_empty() {
+                break;
+            }
+            self.queue_watch.wake(&Departures::ANY);
+        }
+    }
+
     /// Decides and applies a command immediately.
     pub fn submit(&self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Reply {
         self.decide(None, &actor, key.as_ref(), &command)
@@ -87,19 +99,11 @@ impl InMemory {
         let mut inner = self.lock();
         let id = IntentId { node: 1, run: 1, number: inner.next };
         inner.next += 1;
-        let stamp = Stamp { times_set: inner.ledger.state.times_set, ..inner.stamp };
-        inner.stamp.after_outage = false;
-        let mut applied = Vec::new();
         let intent = Intent::encode_parts(inner.ledger.state.rules, id, actor, key, command, origin);
         let decoded = Intent::decode(&intent).expect("an intent that was just encoded decodes");
-        let Inner { ledger, usage, .. } = &mut *inner;
-        ledger.apply(&stamp, [decoded], |state, one, _| {
-            usage.fold([&one.record]);
-            usage.read_counters(&one.record, state);
-            applied.push(one);
-        });
+        let applied = inner.apply(Some(decoded));
         self.queue_watch.wake(&Departures::ANY);
-        inner.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
+
         let last = applied.iter().rfind(|applied| applied.record.intent == id);
         let last = last.expect("each intent has a record").record.clone();
         let (record, repeated) = match last.outcome {
@@ -143,7 +147,9 @@ impl InMemory {
 
     /// Returns the journal's records after a position.
     pub fn journal(&self, page: Page) -> Vec<Stored> {
-        self.lock().journal.iter().filter(|stored| stored.seq > page.after).take(page.limit).cloned().collect()
+        let journal = &self.lock().journal;
+        let start = journal.partition_point(|stored| stored.seq <= page.after);
+        journal[start..].iter().take(page.limit).cloned().collect()
     }
 
     /// Returns the journal's records before a position, newest first.
@@ -226,6 +232,20 @@ impl Archive for InMemory {
 }
 
 impl Inner {
+    fn apply(&mut self, intent: Option<Intent>) -> Vec<Applied> {
+        let stamp = Stamp { times_set: self.ledger.state.times_set, ..self.stamp };
+        self.stamp.after_outage = false;
+
+        let mut applied = Vec::new();
+        self.ledger.apply(&stamp, intent, |state, one, _| {
+            self.usage.fold([&one.record]);
+            self.usage.read_counters(&one.record, state);
+            applied.push(one);
+        });
+        self.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
+        applied
+    }
+
     fn view(&self) -> View {
         View { state: Arc::new(self.ledger.state.clone()), usage: Arc::new(self.usage.clone()), age: Duration::ZERO }
     }
