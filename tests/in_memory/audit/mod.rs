@@ -103,7 +103,7 @@ impl Audited for World {
             address,
             client,
         };
-        self.run(self.user(user), Command::Seat(SeatCommand::Checkout(checkout)));
+        self.run(self.user(user), Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }));
     }
 
     fn audit_records(&self) -> impl Iterator<Item = &Stored> {

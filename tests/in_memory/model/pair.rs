@@ -195,7 +195,7 @@ impl Pair {
             address,
             client,
         };
-        self.accepts(user, Command::Seat(SeatCommand::Checkout(checkout)));
+        self.accepts(user, Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }));
         self.model.take(user, queue);
     }
 

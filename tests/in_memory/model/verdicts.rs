@@ -150,15 +150,18 @@ impl Run {
 
     fn check_out(&mut self, user: &'static str) {
         let workers = 1 + self.dice.below(3);
-        let checkout = Command::Seat(SeatCommand::Checkout(Checkout {
-            seat_type: (!self.dice.one_in(4)).then(|| "sim".into()),
-            workers: Some(workers),
-            overflow_policy: self.dice.pick(&[OverflowPolicy::Clamp, OverflowPolicy::Refuse]),
-            hash: None,
-            queue: self.dice.one_in(3),
-            address: "::1".into(),
-            client: "".into(),
-        }));
+        let checkout = Command::Seat(SeatCommand::Checkout {
+            request: Checkout {
+                seat_type: (!self.dice.one_in(4)).then(|| "sim".into()),
+                workers: Some(workers),
+                overflow_policy: self.dice.pick(&[OverflowPolicy::Clamp, OverflowPolicy::Refuse]),
+                hash: None,
+                queue: self.dice.one_in(3),
+                address: "::1".into(),
+                client: "".into(),
+            },
+            short_lease: false,
+        });
 
         let outcome = self.world.run(self.world.user(user), checkout.clone());
         let session = match outcome.events().first() {

@@ -132,7 +132,7 @@ impl Customer {
         let (seat_type, address, client) = (Some("solver".into()), "::1".into(), "".into());
         let checkout =
             Checkout { seat_type, workers, overflow_policy: OverflowPolicy::Clamp, hash: None, queue, address, client };
-        self.seat(SeatCommand::Checkout(checkout)).then(|| self.state().seats.last)
+        self.seat(SeatCommand::Checkout { request: checkout, short_lease: false }).then(|| self.state().seats.last)
     }
 
     pub(super) async fn proof(&self, id: u64) -> String {

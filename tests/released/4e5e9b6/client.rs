@@ -151,7 +151,8 @@ async fn holders(client: &Client) -> Result<(), Box<dyn Error>> {
 }
 
 async fn jobs(client: &Client) -> Result<(), Box<dyn Error>> {
-    for (end, withheld) in [(JobEnd::Succeeded, 0), (JobEnd::Refused, 5)] {
+    // Under rules 9, the first of these was 0, because success was wrongly taken as evidence of a checkout.
+    for (end, withheld) in [(JobEnd::Succeeded, 5), (JobEnd::Refused, 5)] {
         let mut request = SeatRequest::new(NAME);
         request.workers = Some(5);
         client.take_seat(request).await?.release_after(Some(end)).await?;

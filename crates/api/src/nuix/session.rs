@@ -76,15 +76,18 @@ pub(super) async fn login(call: &mut Call) -> Result {
         Choice::Accept | Choice::Clamp => OverflowPolicy::Clamp,
     };
     let key = idempotency_key(&call.head, format!("seat {seat_type:?} {workers:?}").as_bytes())?;
-    let command = Command::Seat(SeatCommand::Checkout(Checkout {
-        seat_type,
-        workers,
-        overflow_policy,
-        hash: Some(hash),
-        queue: false,
-        address,
-        client: "".into(),
-    }));
+    let command = Command::Seat(SeatCommand::Checkout {
+        request: Checkout {
+            seat_type,
+            workers,
+            overflow_policy,
+            hash: Some(hash),
+            queue: false,
+            address,
+            client: "".into(),
+        },
+        short_lease: false,
+    });
     let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await?;
     let session = granted_session(&answer)
         .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
@@ -166,7 +169,7 @@ async fn wait(call: &Call, session: u64) -> Result<()> {
 fn session_to_renew(state: &State, caller: &Caller) -> Option<u64> {
     let session = session_of(state, caller.actor.credential).filter(|_| !caller.closing)?;
     let session = state.seats.sessions.get(&session)?;
-    let lease_ms = state.seats.rules_of(&session.seat_type).lease_ms;
+    let lease_ms = state.seats.lease_ms(session);
     let ends_soon = session.ends.0.saturating_sub(state.now.0) <= lease_ms / 2;
     (!session.borrowed && ends_soon).then_some(session.id)
 }

@@ -213,6 +213,7 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
         SeatEvent::Kept { id, .. }
         | SeatEvent::Claimed { id, .. }
         | SeatEvent::Borrowed { id, .. }
+        | SeatEvent::LeaseShortened { id }
         | SeatEvent::Finished { id, .. } => smallvec![(Affected, Object::Seat(*id))],
         SeatEvent::Ended { ids, .. } => {
             let Some((first, others)) = ids.split_first() else { return Objects::new() };

@@ -186,6 +186,11 @@ predicates! {
         versions_all_fields,
         /// A refused request keeps its numbers even if it has a gate policy or names a server's reservations.
         records_all_parameters,
+        /// A client can ask for a short lease on a bound seat.
+        has_short_leases,
+        /// A bound seat is granted again before the next reading only if the server has listed it and its holder has
+        /// returned it.
+        frees_only_listed_and_returned_seats,
         /// Each refusal that concerns OpenID Connect is counted apart from the others.
         tells_nested_refusals_apart,
     }

@@ -49,9 +49,9 @@ fn site(rules: u32) -> World {
 }
 
 fn take(world: &mut World, actor: &Actor, seat_type: &str) -> Outcome {
-    let SeatCommand::Checkout(request) = checkout(world.journal.len() as u64) else { unreachable!() };
+    let SeatCommand::Checkout { request, .. } = checkout(world.journal.len() as u64) else { unreachable!() };
     let request = Checkout { seat_type: Some(seat_type.into()), queue: true, ..request };
-    world.run(actor.clone(), Command::Seat(SeatCommand::Checkout(request)))
+    world.run(actor.clone(), Command::Seat(SeatCommand::Checkout { request, short_lease: false }))
 }
 
 fn pass_days(world: &mut World, days: u64) {

@@ -85,15 +85,18 @@ fn more_expiries_than_fit_into_a_batch_are_each_counted_once() {
         world.admin(),
         Command::InstallLicense { license: Box::new(seats("seats", "review", 2_000, 0)), replaced: None },
     );
-    let checkout = Command::Seat(SeatCommand::Checkout(Checkout {
-        seat_type: None,
-        workers: None,
-        overflow_policy: OverflowPolicy::Clamp,
-        hash: None,
-        queue: false,
-        address: "::1".into(),
-        client: "".into(),
-    }));
+    let checkout = Command::Seat(SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: None,
+            workers: None,
+            overflow_policy: OverflowPolicy::Clamp,
+            hash: None,
+            queue: false,
+            address: "::1".into(),
+            client: "".into(),
+        },
+        short_lease: false,
+    });
     let intents: Vec<_> = (0..1_000).map(|_| world.intent(world.admin(), None, checkout.clone())).collect();
     world.batch(&intents);
     // The day is closed first, and a license that expires uses up part of the batch, so some sessions remain.

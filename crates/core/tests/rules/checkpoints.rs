@@ -48,8 +48,8 @@ fn seats(world: &mut World) {
     let rules = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
     let reserve =
         SeatCommand::Reserve { seat_type: "review".into(), principal: Principal::User("admin".into()), seats: 1 };
-    let take = |byte: u8| {
-        SeatCommand::Checkout(Checkout {
+    let take = |byte: u8| SeatCommand::Checkout {
+        request: Checkout {
             seat_type: None,
             workers: Some(2),
             overflow_policy: OverflowPolicy::Refuse,
@@ -57,7 +57,8 @@ fn seats(world: &mut World) {
             queue: true,
             address: "::1".into(),
             client: "golden".into(),
-        })
+        },
+        short_lease: false,
     };
     let borrow = SeatCommand::Borrow { id: 1, for_ms: DAY_MS };
     for command in [rules, reserve, take(21), take(22), take(23), borrow] {

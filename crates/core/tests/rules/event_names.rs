@@ -130,6 +130,7 @@ const fn seat_name(event: &SeatEvent) -> &'static str {
         SeatEvent::Counted { .. } => "SeatsCounted",
         SeatEvent::CountExpired { .. } => "SeatCountExpired",
         SeatEvent::Assessed { .. } => "SeatAssessed",
+        SeatEvent::LeaseShortened { .. } => "SeatLeaseShortened",
         SeatEvent::Finished { .. } => "SeatFinished",
         SeatEvent::ReservationsNamed { .. } => "SeatReservationsNamed",
         SeatEvent::OutageEnded { .. } => "OutageEnded",

@@ -98,15 +98,10 @@ fn assert_is_restored(world: &World) {
 fn checkout() -> Command {
     let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
     let overflow_policy = OverflowPolicy::Refuse;
-    Command::Seat(SeatCommand::Checkout(Checkout {
-        seat_type,
-        workers: None,
-        overflow_policy,
-        hash: None,
-        queue: false,
-        address,
-        client,
-    }))
+    Command::Seat(SeatCommand::Checkout {
+        request: Checkout { seat_type, workers: None, overflow_policy, hash: None, queue: false, address, client },
+        short_lease: false,
+    })
 }
 
 fn login(world: &mut World, user: &str) -> Outcome {

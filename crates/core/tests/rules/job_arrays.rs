@@ -22,7 +22,7 @@ fn join_queue(world: &mut World, user: &str) -> Outcome {
         address: "10.0.0.1".into(),
         client: "".into(),
     };
-    world.run(world.user(user), Command::Seat(SeatCommand::Checkout(checkout)))
+    world.run(world.user(user), Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }))
 }
 
 #[test]

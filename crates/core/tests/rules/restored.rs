@@ -41,15 +41,18 @@ fn reloaded(state: &State) -> State {
 #[test]
 fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
     let mut world = world();
-    let checkout = SeatCommand::Checkout(Checkout {
-        seat_type: Some("review".into()),
-        workers: None,
-        overflow_policy: OverflowPolicy::Refuse,
-        hash: Some([5; 32]),
-        queue: false,
-        address: "::1".into(),
-        client: "".into(),
-    });
+    let checkout = SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: Some("review".into()),
+            workers: None,
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: Some([5; 32]),
+            queue: false,
+            address: "::1".into(),
+            client: "".into(),
+        },
+        short_lease: false,
+    };
     let ticket = CreateTicket { hash: [1; 32], ttl_ms: HOUR };
     let token = |hash| UserCommand::CreateToken {
         user: "admin".into(),

@@ -42,15 +42,18 @@ pub(crate) fn checkout(number: u64) -> SeatCommand {
     let (mut hash, address, client) = ([0; 32], "::1".into(), "".into());
     hash[..8].copy_from_slice(&number.to_le_bytes());
     let hash = Some(hash);
-    SeatCommand::Checkout(Checkout {
-        seat_type: None,
-        workers: None,
-        overflow_policy: OverflowPolicy::Clamp,
-        hash,
-        queue: true,
-        address,
-        client,
-    })
+    SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: None,
+            workers: None,
+            overflow_policy: OverflowPolicy::Clamp,
+            hash,
+            queue: true,
+            address,
+            client,
+        },
+        short_lease: false,
+    }
 }
 
 fn run(world: &mut World, command: SeatCommand) -> Outcome {

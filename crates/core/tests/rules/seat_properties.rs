@@ -221,6 +221,7 @@ impl Holdings {
             | SeatEvent::Counted { .. }
             | SeatEvent::Assessed { .. }
             | SeatEvent::Finished { .. }
+            | SeatEvent::LeaseShortened { .. }
             | SeatEvent::ReservationsNamed { .. }
             | SeatEvent::CountExpired { .. } => {}
         }

@@ -70,15 +70,18 @@ fn token(ttl_ms: u64, hash: u8) -> Command {
 }
 
 fn checkout() -> Command {
-    Command::Seat(SeatCommand::Checkout(Checkout {
-        seat_type: Some("review".into()),
-        workers: None,
-        overflow_policy: OverflowPolicy::Refuse,
-        hash: None,
-        queue: false,
-        address: "::1".into(),
-        client: "".into(),
-    }))
+    Command::Seat(SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: Some("review".into()),
+            workers: None,
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: None,
+            queue: false,
+            address: "::1".into(),
+            client: "".into(),
+        },
+        short_lease: false,
+    })
 }
 
 fn status(world: &World) -> LicenseStatus {

@@ -62,6 +62,7 @@ pub(crate) fn sample_events() -> Vec<Event> {
         Event::Seat(SeatEvent::Assessed { seat_type: "sim".into(), count, assessment: Box::new(assessment) }),
         Event::Seat(SeatEvent::Finished { id: 7, ending: Ending::Succeeded }),
         Event::Seat(SeatEvent::ReservationsNamed { seat_type: "sim".into(), reservations: vec!["GROUP ci".into()] }),
+        Event::Seat(SeatEvent::LeaseShortened { id: 7 }),
     ]
 }
 

@@ -179,15 +179,18 @@ fn a_client_has_one_address_before_and_after_the_upgrade() {
     let changes = Box::new(ChangeSeatRules { per_address: Some(Some(2)), ..ChangeSeatRules::default() });
     world.run(world.admin(), Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }));
     let take = |address: &str| {
-        Command::Seat(SeatCommand::Checkout(Checkout {
-            seat_type: None,
-            workers: None,
-            overflow_policy: OverflowPolicy::Clamp,
-            hash: None,
-            queue: false,
-            address: address.into(),
-            client: "".into(),
-        }))
+        Command::Seat(SeatCommand::Checkout {
+            request: Checkout {
+                seat_type: None,
+                workers: None,
+                overflow_policy: OverflowPolicy::Clamp,
+                hash: None,
+                queue: false,
+                address: address.into(),
+                client: "".into(),
+            },
+            short_lease: false,
+        })
     };
     assert!(matches!(world.run(world.admin(), take("::ffff:10.0.0.5")), Outcome::Done(_)));
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });

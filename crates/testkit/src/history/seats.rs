@@ -50,8 +50,8 @@ fn checkout() -> impl Strategy<Value = SeatCommand> {
     let token = prop::option::weighted(0.7, any::<[u8; 2]>());
     let address = prop::sample::select(&ADDRESSES).prop_map(Name::from);
     (prop::option::weighted(0.9, seat_type()), workers, any::<bool>(), token, any::<bool>(), address).prop_map(
-        |(seat_type, workers, clamp, token, queue, address)| {
-            SeatCommand::Checkout(Checkout {
+        |(seat_type, workers, clamp, token, queue, address)| SeatCommand::Checkout {
+            request: Checkout {
                 seat_type,
                 workers,
                 overflow_policy: if clamp { OverflowPolicy::Clamp } else { OverflowPolicy::Refuse },
@@ -59,7 +59,8 @@ fn checkout() -> impl Strategy<Value = SeatCommand> {
                 queue,
                 address,
                 client: "".into(),
-            })
+            },
+            short_lease: false,
         },
     )
 }

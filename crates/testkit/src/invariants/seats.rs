@@ -85,6 +85,7 @@ fn indexes(seats: &Seats) {
     assert!(seats.sessions.keys().all(|id| !seats.queue_entries.contains_key(id)), "a seat is held or waited for");
     assert_eq!((seats.by_user.len(), seats.deadlines.len()), (both, both));
     assert_eq!([seats.queue.len(), seats.queue_by_size.len()], [seats.queue_entries.len(); 2]);
+    assert!(seats.evidence.short_leases.iter().all(|id| seats.holder_of(*id).is_some()));
     assert!(seats.evidence.sessions.keys().all(|id| seats.sessions.contains_key(id)));
     assert!(seats.outages.silent.iter().all(|id| seats.holder_of(*id).is_some()));
     assert_eq!(seats.per_user.values().map(|count| *count as usize).sum::<usize>(), both);

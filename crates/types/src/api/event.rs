@@ -223,6 +223,8 @@ events! {
     SeatReservationsNamed { r#type: String, reservations: Vec<String> }
     /// The job of a bound seat has succeeded, or else was refused by the server and will queue again.
     SeatJobFinished { seat: u64, succeeded: bool }
+    /// The client of a bound seat has asked for short leases.
+    SeatLeaseShortened { seat: u64 }
     /// These licenses and meters of a source were added, changed or removed.
     SourceAmended { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter>, removed_licenses: Vec<String>, removed_meters: Vec<String> }
     /// A seat type's binding was removed.

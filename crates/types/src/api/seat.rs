@@ -153,6 +153,13 @@ pub struct Seat {
     /// For a queue entry of a bound type, the source if it has no recent reading. The queue is paused until it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_source: Option<String>,
+    /// True for a session whose type is bound to another license server, which enforces the license. Absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bound: bool,
+    /// True for a bound session if the last reading leaves too few seats for all sessions, so that a job that has not
+    /// started yet may be refused. Absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overcommitted: bool,
 }
 
 /// A new session or queue entry, with its token.

@@ -63,6 +63,7 @@ pub(super) fn event(event: SeatEvent) -> Event {
             unmatched: count.unmatched,
             until: count.until.into(),
         },
+        SeatEvent::LeaseShortened { id } => Event::SeatLeaseShortened { seat: id },
         SeatEvent::Finished { id, ending } => {
             Event::SeatJobFinished { seat: id, succeeded: ending == Ending::Succeeded }
         }

@@ -174,7 +174,7 @@ fn is_for_own_seats(state: &State, token: &Token, intent: &Intent) -> bool {
             SeatCommand::Heartbeat { id } | SeatCommand::Claim { id, .. } | SeatCommand::Return { id, .. },
         )
         | Command::Job(JobCommand::Close { session: id, .. }) => is_own(*id),
-        Command::Seat(SeatCommand::Checkout(request)) => match deduplication::token_of_key(state, intent) {
+        Command::Seat(SeatCommand::Checkout { request, .. }) => match deduplication::token_of_key(state, intent) {
             Some(seat) => is_own(seat),
             None => derived.logins.get(&token.id).is_some_and(|login| login.may_ask_again(request.seat_type.as_ref())),
         },

@@ -76,7 +76,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
     // Clients could not send heartbeats while the cluster was down, so each gets one more full lease.
     let seats = Arc::clone(&state.seats);
     let held = seats.sessions.iter().filter(|(_, session)| !session.borrowed);
-    let held = held.map(|(id, session)| (*id, session.ends, seats.rules_of(&session.seat_type).lease_ms));
+    let held = held.map(|(id, session)| (*id, session.ends, seats.lease_ms(session)));
     let waiting =
         seats.queue_entries.iter().map(|(id, entry)| (*id, entry.ends, seats.rules_of(&entry.seat_type).place_ms));
     for (id, ends, lease_ms) in held.chain(waiting) {

@@ -134,7 +134,7 @@ fn user(command: &UserCommand) -> RefusedRequest {
 
 fn seat(command: &SeatCommand) -> RefusedRequest {
     match command {
-        SeatCommand::Checkout(checkout) => {
+        SeatCommand::Checkout { request: checkout, .. } => {
             RefusedRequest::new(checkout.seat_type.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
         }
         SeatCommand::Heartbeat { id }

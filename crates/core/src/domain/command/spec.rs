@@ -11,7 +11,7 @@ use crate::domain::job::JobCommand;
 use crate::domain::license::License;
 use crate::domain::seat::SeatCommand;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9};
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,7 +215,9 @@ fn holder(owner: Owner<'_>) -> Needs<'_> {
 fn seat(command: &SeatCommand) -> Spec<'_> {
     const BINDINGS: &str = "binding seat types";
     match command {
-        SeatCommand::Checkout(_) => dated(Kind::TakeSeat, TAKE_SEATS),
+        SeatCommand::Checkout { short_lease, .. } => {
+            dated(Kind::TakeSeat, TAKE_SEATS).since_if(*short_lease, RULES_10, "a short lease")
+        }
         SeatCommand::Heartbeat { .. } => dated(Kind::KeepSeat, TAKE_SEATS),
         SeatCommand::Claim { .. } => dated(Kind::ClaimSeat, TAKE_SEATS),
         SeatCommand::Borrow { .. } => dated(Kind::BorrowSeat, TAKE_SEATS),

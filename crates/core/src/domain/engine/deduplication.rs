@@ -67,7 +67,7 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
 
     let is_decided_again = matches!(
         intent.command,
-        Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout(_))
+        Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout { .. })
     );
     if is_decided_again && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
 }

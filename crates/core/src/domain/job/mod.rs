@@ -224,7 +224,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
 
 /// Extends a session's lease to one lease period after its job ends, so that the seat is not lost during the job.
 fn extend_lease(state: &State, session: &Session, ends: Moment) -> Option<Event> {
-    let until = ends.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms);
+    let until = ends.plus_ms(state.seats.lease_ms(session));
     let longer = !session.borrowed && until > session.ends;
     longer.then_some(Event::Seat(SeatEvent::Kept { id: session.id, until }))
 }

@@ -78,7 +78,12 @@ fn prepare(state: &mut State, event: &SeatEvent) {
                 account::token_put(state, Token { expires: *until, ..token });
             }
         }
-        SeatEvent::Ended { ids, .. } => {
+        SeatEvent::Ended { ids, cause } => {
+            // Unless the holder has returned it, the program may still have its seat at the server.
+            if *cause != EndCause::Returned && state.rules.frees_only_listed_and_returned_seats() {
+                Arc::make_mut(&mut state.seats).evidence.set_confirmed(ids, false);
+            }
+
             let sessions = ids.iter().filter_map(|id| state.seats.sessions.get(id));
             let tokens: Vec<u64> = sessions.filter_map(|session| session.token).collect();
             account::tokens_ended(state, &tokens);
@@ -90,6 +95,7 @@ fn prepare(state: &mut State, event: &SeatEvent) {
         SeatEvent::Queued { .. }
         | SeatEvent::Assessed { .. }
         | SeatEvent::Finished { .. }
+        | SeatEvent::LeaseShortened { .. }
         | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::Reserved { .. }
         | SeatEvent::RulesSet { .. }
@@ -193,6 +199,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
             seats.evidence.reservations_named(seat_type, reservations);
             update_ready(seats, seat_type);
         }
+        SeatEvent::LeaseShortened { id } => _ = seats.evidence.short_leases.insert(*id),
         // `evolve` handles this event, because it also changes tokens.
         SeatEvent::Extended { .. } => {}
     }
@@ -300,6 +307,7 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
 }
 
 fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
+    seats.evidence.short_leases.remove(&id);
     if let Some(entry) = seats.queue_entries.get(&id).cloned() {
         leave_queue(seats, &entry);
         count_out(seats, &entry.user, &entry.seat_type, &entry.address, id);

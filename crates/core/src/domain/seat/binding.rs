@@ -184,6 +184,13 @@ impl Seats {
             .fold(count.issued, u64::saturating_sub)
     }
 
+    /// Returns true if the last reading of a bound type leaves too few seats for all of its sessions.
+    #[must_use]
+    pub fn is_overcommitted(&self, seat_type: &Name) -> bool {
+        let count = self.bindings.types.get(seat_type).and_then(|bound| bound.count);
+        count.is_some_and(|count| self.tally(seat_type).workers.saturating_add(count.outside) > count.issued)
+    }
+
     /// Returns the sessions of a bound type on a host, oldest first. An unknown host has none.
     pub(super) fn sessions_on(&self, seat_type: &Name, host: &Name) -> impl Iterator<Item = &Arc<Session>> {
         let key = |id| (seat_type.clone(), host.clone(), id);

@@ -116,4 +116,6 @@ pub enum SeatEvent {
     Finished { id: u64, ending: Ending },
     /// The jobs of a bound type can use these reservations of its server.
     ReservationsNamed { seat_type: Name, reservations: Vec<Name> },
+    /// The session or queue entry of the previous event gets short leases. Since rules version 10.
+    LeaseShortened { id: u64 },
 }

@@ -1,8 +1,8 @@
 //! What is known about the seats of a bound type between two readings (since rules version 9).
 //!
-//! A session's seats are known to be free at its end if the server has listed it, or if its job has succeeded. Otherwise
-//! the server may have refused the job, so the last reading is in doubt: the session's seats, and all others that only
-//! this reading calls free, are *withheld* until a reading that began later.
+//! A session's seats are known to be free at its end if the server has listed it, and its holder has returned it. Otherwise
+//! the server may have refused the job, or the job may still be running, so the last reading is in doubt: the session's
+//! seats, and all others that only this reading calls free, are *withheld* until a reading that began later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::state::Seats;
 use super::weight::Weight;
 use super::{MAX_SEATS_PER_TERM, Session, apply};
 use crate::domain::event::Event;
-use crate::domain::name::{Map, Name};
+use crate::domain::name::{Map, Name, Set};
 use crate::domain::source::survey::{Holding, Survey, holders_of};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -31,6 +31,7 @@ const MAX_REQUEUES_IN_PLACE: u8 = 20;
 /// How a job has ended, if its client knows. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ending {
+    /// It has exited with code 0. Only rules version 9 take this as evidence, because scripts hide failures.
     Succeeded,
     /// The server had no seat for it, and it will ask again.
     Refused,
@@ -101,6 +102,8 @@ pub struct Evidence {
     places: Map<Place, Moment>,
     /// How often the place of each session id has been kept.
     requeues: Map<u64, u8>,
+    /// The sessions and queue entries whose clients have asked for short leases (since rules version 10).
+    pub short_leases: Set<u64>,
 }
 
 /// A part of [`Evidence`] in a checkpoint. New variants go at the end.
@@ -110,6 +113,7 @@ pub enum Entry {
     Session(u64, SessionEvidence),
     Place(Place, Moment),
     Requeues(u64, u8),
+    ShortLease(u64),
 }
 
 impl Evidence {
@@ -118,7 +122,8 @@ impl Evidence {
         let sessions = self.sessions.iter().map(|(id, its)| Entry::Session(*id, its.clone()));
         let places = self.places.iter().map(|(place, at)| Entry::Place(place.clone(), *at));
         let requeues = self.requeues.iter().map(|(id, count)| Entry::Requeues(*id, *count));
-        types.chain(sessions).chain(places).chain(requeues)
+        let short_leases = self.short_leases.iter().map(|id| Entry::ShortLease(*id));
+        types.chain(sessions).chain(places).chain(requeues).chain(short_leases)
     }
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
@@ -127,6 +132,7 @@ impl Evidence {
             Entry::Session(id, its) => _ = self.sessions.insert(id, its),
             Entry::Place(place, at) => _ = self.places.insert(place, at),
             Entry::Requeues(id, count) => _ = self.requeues.insert(id, count),
+            Entry::ShortLease(id) => _ = self.short_leases.insert(id),
         }
     }
 
@@ -171,12 +177,16 @@ impl Evidence {
         }
     }
 
-    pub(super) fn assessed(&mut self, seat_type: &Name, issued: u64, assessment: &Assessment) {
-        for id in &assessment.confirmed {
+    pub(super) fn set_confirmed(&mut self, ids: &[u64], is_confirmed: bool) {
+        for id in ids {
             if let Some(session) = self.sessions.get_mut(id) {
-                session.is_confirmed = true;
+                session.is_confirmed = is_confirmed;
             }
         }
+    }
+
+    pub(super) fn assessed(&mut self, seat_type: &Name, issued: u64, assessment: &Assessment) {
+        self.set_confirmed(&assessment.confirmed, true);
 
         let Some(evidence) = self.types.get_mut(seat_type) else { return };
         evidence.reserved = assessment.reserved;

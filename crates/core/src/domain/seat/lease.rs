@@ -7,6 +7,7 @@ use super::{QueueEntry, Session, binding, cover, legacy, outage, proofs};
 use crate::codec::sha256::Hash;
 use crate::domain::account::user::Actor;
 use crate::domain::account::{derived, seat_token};
+use crate::domain::event::Event;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{SeatGrant, program};
 use crate::domain::refusal::Refusal;
@@ -61,7 +62,7 @@ pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<
     let held = find_own(state, actor, id)?;
     let until = match held {
         Held::Session(session) if session.borrowed => return Ok(None),
-        Held::Session(session) => state.now.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms),
+        Held::Session(session) => state.now.plus_ms(state.seats.lease_ms(session)),
         Held::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms),
     };
     Ok(Some(SeatEvent::Kept { id, until }))
@@ -81,8 +82,26 @@ pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Optio
     }
 }
 
+/// Returns the events of a checkout whose client has asked for a short lease. Only a bound type has such leases.
+pub(super) fn shorten(state: &State, mut granted: SeatEvent) -> Vec<Event> {
+    let is_bound = |seat_type: &str| state.seats.bindings.types.contains_key(seat_type);
+    let id = if let SeatEvent::Taken { session, .. } = &mut granted
+        && is_bound(&session.seat_type)
+    {
+        session.ends = state.now.plus_ms(state.seats.rules_of(&session.seat_type).short_lease_ms());
+        session.id
+    } else if let SeatEvent::Queued { entry } = &granted
+        && is_bound(&entry.seat_type)
+    {
+        entry.id
+    } else {
+        return vec![Event::Seat(granted)];
+    };
+    vec![Event::Seat(granted), Event::Seat(SeatEvent::LeaseShortened { id })]
+}
+
 fn lease_end(state: &State, session: &Session) -> Moment {
-    state.now.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms)
+    state.now.plus_ms(state.seats.lease_ms(session))
 }
 
 /// Replaces a session's token. A token that was issued for something else is refused.

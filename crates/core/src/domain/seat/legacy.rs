@@ -22,7 +22,16 @@ pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), R
     if matches!(command, SeatCommand::Bind { .. } | SeatCommand::Unbind { .. }) && !rules.has_seat_bindings() {
         return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
     }
+
+    if matches!(command, SeatCommand::Checkout { short_lease: true, .. }) && !rules.has_short_leases() {
+        return Err(Refusal::RuleBroken { what: "short leases require rules version 10".into() });
+    }
     Ok(())
+}
+
+/// Returns true if a job's success counts as evidence that it had its seats, as under rules version 9.
+pub(super) fn trusts_exit_codes(rules: u32) -> bool {
+    !rules.frees_only_listed_and_returned_seats()
 }
 
 /// Returns how long a borrow is licensed before rules version 8. `expires` is the expiry of the seat type.

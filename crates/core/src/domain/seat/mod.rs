@@ -83,7 +83,11 @@ pub struct Checkout {
 pub enum SeatCommand {
     /// Takes a seat, or a queue entry. Repeated with the same idempotency key, it returns the same seat, and the new
     /// token replaces the first.
-    Checkout(Checkout),
+    Checkout {
+        request: Checkout,
+        /// True if the client's job outlives its lease, which can therefore be short if the type is bound.
+        short_lease: bool,
+    },
     /// Extends the actor's own session or queue entry by another lease.
     Heartbeat {
         /// [`Session::id`] or [`QueueEntry::id`]
@@ -215,7 +219,13 @@ pub(super) fn decide(
 
     let actor = &intent.actor;
     let event = match command {
-        SeatCommand::Checkout(checkout) => checkout::decide(state, intent, checkout)?,
+        SeatCommand::Checkout { request, short_lease } => {
+            let granted = checkout::decide(state, intent, request)?;
+            if *short_lease {
+                return Ok(lease::shorten(state, granted));
+            }
+            granted
+        }
         SeatCommand::Heartbeat { id } => match lease::heartbeat(state, actor, *id)? {
             Some(event) => event,
             None => return Ok(vec![]),
@@ -223,8 +233,12 @@ pub(super) fn decide(
         SeatCommand::Claim { id, hash } => lease::claim(state, actor, *id, *hash)?,
         SeatCommand::Return { id, ending } => {
             let ended = lease::return_seat(state, actor, *id)?;
-            let finished = ending.map(|ending| event::SeatEvent::Finished { id: *id, ending });
-            return Ok(finished.into_iter().chain([ended]).map(Event::Seat).collect());
+            if let Some(ending) = *ending
+                && (ending == evidence::Ending::Refused || legacy::trusts_exit_codes(state.rules))
+            {
+                return Ok(vec![Event::Seat(event::SeatEvent::Finished { id: *id, ending }), Event::Seat(ended)]);
+            }
+            ended
         }
         SeatCommand::Release { id, even_borrowed } => lease::release(state, *id, *even_borrowed)?,
         SeatCommand::Borrow { id, for_ms } => lease::borrow(state, stamp, actor, *id, *for_ms)?,

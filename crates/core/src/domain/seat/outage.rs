@@ -2,8 +2,8 @@
 //!
 //! The leader flags its first batch after an outage. Every seat and queue entry that was active when the outage began
 //! then gets a full lease. If another outage occurs before the client renews, only the unused part of that lease is
-//! restored, so that a cluster that restarts often still releases the seats of dead clients. Leases of borrowed seats
-//! are not extended.
+//! restored, so that a cluster that restarts often still releases the seats of dead clients. For the same reason, a short
+//! lease only ever gets its unused part back. Leases of borrowed seats are not extended.
 //!
 //! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Session;
 use super::event::SeatEvent;
+use super::rules::SHORT_LEASE_MS;
 use crate::domain::account::user::Token;
 use crate::domain::account::{self};
 use crate::domain::name::Set;
@@ -78,7 +79,7 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     let seats = &*state.seats;
     let held = seats.sessions.range(from..).map(|(id, session)| {
         // A borrowed seat ends at a fixed time, so it has no lease to extend.
-        let lease_ms = if session.borrowed { None } else { Some(seats.rules_of(&session.seat_type).lease_ms) };
+        let lease_ms = if session.borrowed { None } else { Some(seats.lease_ms(session)) };
         (*id, session.ends, lease_ms)
     });
     let waiting = seats.queue_entries.range(from..);
@@ -93,7 +94,8 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     let leases = found.into_iter().take(budget).filter_map(|(id, ends, lease_ms)| {
         let full = ended.plus_ms(lease_ms?);
         let rest = ended.plus_ms(ends.0.saturating_sub(began.0));
-        let until = if seats.outages.silent.contains(&id) { rest.min(full) } else { full };
+        let is_short = lease_ms == Some(SHORT_LEASE_MS) && seats.evidence.short_leases.contains(&id);
+        let until = if is_short || seats.outages.silent.contains(&id) { rest.min(full) } else { full };
         (ends > began && until > ends).then_some((id, until))
     });
     Some(SeatEvent::Extended { leases: leases.collect(), next })

@@ -12,6 +12,9 @@ use crate::domain::state::State;
 
 /// Default for how long a session lives without a heartbeat, in milliseconds.
 pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
+/// The lease that replaces the default if a client asks for a short one. Its end does not stop the job, so it only needs
+/// to reveal dead clients.
+pub const SHORT_LEASE_MS: u64 = 2 * 60_000;
 /// Default lifetime, in milliseconds, of a queue entry that is not renewed. It is also the time that a client has to
 /// claim a seat granted from the queue.
 pub const DEFAULT_QUEUE_ENTRY_MS: u64 = 60_000;
@@ -126,13 +129,9 @@ impl SeatRules {
         u8::MAX - priority
     }
 
-    /// Returns the delay before a client's next heartbeat, in milliseconds. It is a third of the lease, minus up to a
-    /// tenth of it depending on the id, so that clients that started together do not send heartbeats together.
-    #[must_use]
-    pub const fn next_heartbeat_ms(&self, id: u64) -> u64 {
-        let spread = self.lease_ms / 10;
-        let drawn = id.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-        self.lease_ms / 3 - drawn % (spread + 1)
+    /// Returns the lease of a client that has asked for a short one. A lease that an operator has set applies to everybody.
+    pub(super) const fn short_lease_ms(&self) -> u64 {
+        if self.lease_ms == DEFAULT_LEASE_MS { SHORT_LEASE_MS } else { self.lease_ms }
     }
 }
 

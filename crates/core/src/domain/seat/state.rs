@@ -113,6 +113,22 @@ impl Seats {
         self.rules.get(seat_type).cloned().unwrap_or_default()
     }
 
+    /// Returns how long a session lives without a heartbeat.
+    #[must_use]
+    pub fn lease_ms(&self, session: &Session) -> u64 {
+        let rules = self.rules_of(&session.seat_type);
+        if self.evidence.short_leases.contains(&session.id) { rules.short_lease_ms() } else { rules.lease_ms }
+    }
+
+    /// Returns the delay before a client's next heartbeat, in milliseconds. It is a third of the lease, minus up to a
+    /// tenth of it depending on the id, so that clients that started together do not send heartbeats together.
+    #[must_use]
+    pub fn next_heartbeat_ms(&self, session: &Session) -> u64 {
+        let lease_ms = self.lease_ms(session);
+        let drawn = session.id.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+        lease_ms / 3 - drawn % (lease_ms / 10 + 1)
+    }
+
     /// Returns how much of a type is in use.
     #[must_use]
     pub fn tally(&self, seat_type: &str) -> Tally {

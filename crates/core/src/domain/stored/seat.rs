@@ -24,12 +24,12 @@ pub(in crate::domain) enum StoredSeatCommand {
     Unbind { seat_type: Name },
     Finish { id: u64, ending: Ending },
     BindReserved { seat_type: Name, binding: Binding, reservations: Vec<Name> },
+    CheckoutWithShortLease(Checkout),
 }
 
 conversions! {
     StoredSeatCommand <=> SeatCommand;
     same:
-        Checkout(inner),
         Heartbeat { id },
         Claim { id, hash },
         Release { id, even_borrowed },
@@ -38,6 +38,10 @@ conversions! {
         SetRules { seat_type, changes },
         Unbind { seat_type };
 
+    [StoredSeatCommand::Checkout(request)]
+        <=> [SeatCommand::Checkout { request, short_lease: false }];
+    [StoredSeatCommand::CheckoutWithShortLease(request)]
+        <=> [SeatCommand::Checkout { request, short_lease: true }];
     [StoredSeatCommand::Return { id }]
         <=> [SeatCommand::Return { id, ending: None }];
     [StoredSeatCommand::Finish { id, ending }]

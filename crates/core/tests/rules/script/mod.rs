@@ -439,7 +439,7 @@ impl Runner for Script {
 fn body(command: &Command) -> String {
     match command {
         Command::User(UserCommand::CreateToken { user, .. }) => format!("token of {user}"),
-        Command::Seat(SeatCommand::Checkout(checkout)) => format!("seat {:?}", checkout.seat_type),
+        Command::Seat(SeatCommand::Checkout { request: checkout, .. }) => format!("seat {:?}", checkout.seat_type),
         other => format!("{other:?}"),
     }
 }

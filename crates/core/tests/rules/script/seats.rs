@@ -83,19 +83,22 @@ fn license(args: &mut ArgumentConsumer<'_>) -> Result<Command, Failure> {
 
 fn take(tokens: &mut u8, args: &mut ArgumentConsumer<'_>) -> Result<SeatCommand, Failure> {
     let token = args.take_key("token") != Some("false");
-    Ok(SeatCommand::Checkout(Checkout {
-        seat_type: args.next_pos().map(Name::from),
-        workers: args.take_key("workers").map(str::parse).transpose()?,
-        overflow_policy: if args.take_key("over") == Some("refuse") {
-            OverflowPolicy::Refuse
-        } else {
-            OverflowPolicy::Clamp
+    Ok(SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: args.next_pos().map(Name::from),
+            workers: args.take_key("workers").map(str::parse).transpose()?,
+            overflow_policy: if args.take_key("over") == Some("refuse") {
+                OverflowPolicy::Refuse
+            } else {
+                OverflowPolicy::Clamp
+            },
+            hash: token.then(|| fresh(tokens)),
+            queue: args.take_key("queue") == Some("true"),
+            address: args.take_key("from").unwrap_or("::1").into(),
+            client: args.take_key("client").unwrap_or_default().into(),
         },
-        hash: token.then(|| fresh(tokens)),
-        queue: args.take_key("queue") == Some("true"),
-        address: args.take_key("from").unwrap_or("::1").into(),
-        client: args.take_key("client").unwrap_or_default().into(),
-    }))
+        short_lease: false,
+    })
 }
 
 fn changes(args: &mut ArgumentConsumer<'_>) -> Result<ChangeSeatRules, Failure> {
@@ -159,6 +162,7 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
         | SeatEvent::Counted { .. }
         | SeatEvent::Assessed { .. }
         | SeatEvent::Finished { .. }
+        | SeatEvent::LeaseShortened { .. }
         | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::CountExpired { .. } => format!("{event:?}"),
     }

@@ -210,15 +210,18 @@ fn edit(label: u64) -> Command {
 }
 
 fn checkout() -> Command {
-    Command::Seat(SeatCommand::Checkout(Checkout {
-        seat_type: Some(SEAT_TYPE.into()),
-        workers: None,
-        overflow_policy: OverflowPolicy::Refuse,
-        hash: None,
-        queue: false,
-        address: "127.0.0.1".into(),
-        client: "test".into(),
-    }))
+    Command::Seat(SeatCommand::Checkout {
+        request: Checkout {
+            seat_type: Some(SEAT_TYPE.into()),
+            workers: None,
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: None,
+            queue: false,
+            address: "127.0.0.1".into(),
+            client: "test".into(),
+        },
+        short_lease: false,
+    })
 }
 
 fn license(key: &str) -> License {

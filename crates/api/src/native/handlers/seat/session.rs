@@ -13,6 +13,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
@@ -88,13 +89,15 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             last_beat: Some(session.last_heartbeat.into()),
             ends: session.ends.unless_never(),
             next_beat_in_ms: (!session.borrowed).then(|| {
-                let next = state.seats.rules_of(&session.seat_type).next_heartbeat_ms(session.id);
+                let next = state.seats.next_heartbeat_ms(session);
                 next.min(session.ends.0.saturating_sub(session.last_heartbeat.0) / 2)
             }),
             position: None,
             estimate_ms: None,
             unlicensed_seats: unlicensed(state, &session.seat_type),
             stale_source: None,
+            bound: state.seats.bindings.types.contains_key(&session.seat_type),
+            overcommitted: state.seats.is_overcommitted(&session.seat_type),
         },
         SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
             seat: entry.id,
@@ -115,6 +118,8 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             estimate_ms: *estimate_ms,
             unlicensed_seats: None,
             stale_source: stale_source(state, &entry.seat_type),
+            bound: false,
+            overcommitted: false,
         },
     }
 }
@@ -269,7 +274,8 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     };
 
     let seat_type = command.seat_type.clone();
-    let submitted = call.submit(Command::Seat(SeatCommand::Checkout(command)), &body).await;
+    let short_lease = wants_short_lease(&call.head)? && call.view().state.rules.has_short_leases();
+    let submitted = call.submit(Command::Seat(SeatCommand::Checkout { request: command, short_lease }), &body).await;
     let reply = match submitted {
         Ok(reply) => reply,
         Err(error) => {
@@ -293,6 +299,15 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
 
     // A seat that was granted from the queue has no token yet, so assigning one takes a second write.
     set_token(call, id, token, hash).await
+}
+
+/// The wish is a header, because nodes and rules that cannot grant it must ignore it.
+fn wants_short_lease(head: &Head) -> Result<bool> {
+    match head.header("quartermaster-lease") {
+        None => Ok(false),
+        Some("short") => Ok(true),
+        Some(_) => Err(BadRequest::BadHeader { name: "Quartermaster-Lease", what: "expected short".to_owned() }.into()),
+    }
 }
 
 fn seat_response(state: &State, id: u64, token: Option<String>) -> Result {
