@@ -241,7 +241,10 @@ impl ClientOptions {
     pub fn connect(&self) -> Result<Client, Failure> {
         let client = match self.id_token_file() {
             Some(path) => self.connect_with_id_token(path)?,
-            None => self.client(self.credential()?)?,
+            None => {
+                let options = ClientOptions { as_of_client: OnceLock::new(), ..self.clone() };
+                self.client(self.credential()?)?.with_credential_source(move || options.read_credential_again())
+            }
         };
         Ok(match &self.at {
             Some(when) => self.as_of_client.get_or_init(|| client.at(when)).clone(),
@@ -399,6 +402,27 @@ impl ClientOptions {
     pub(super) fn bearer(&self) -> Result<Option<String>, Failure> {
         let token = self.token_file.as_deref().map(read_token).transpose()?;
         Ok(token.map(|token| token.expose().to_owned()))
+    }
+
+    /// Returns the credential that the same file has now. A pipe or a prompt cannot be read again.
+    fn read_credential_again(&self) -> Option<Credential> {
+        if self.has_secret_file() {
+            let path = self.token_file.as_ref().or(self.password_file.as_ref())?;
+            return if path != Path::new("-") && path.is_file() { self.credential().ok() } else { None };
+        }
+        if !self.uses_stored_token() {
+            return None;
+        }
+
+        // A new login may be for another user or cluster, whose token must not be sent.
+        let (name, old) = self.stored.as_ref()?;
+        let new = Contexts::read().ok()?.by_name.remove(name)?;
+        if (&new.addr, &new.user, &new.ca, &new.tls_server_name)
+            != (&old.addr, &old.user, &old.ca, &old.tls_server_name)
+        {
+            return None;
+        }
+        Some(Credential::Bearer(Secret::new(&new.token?)))
     }
 
     fn credential(&self) -> Result<Credential, Failure> {

@@ -54,6 +54,7 @@ pub use exit::{Exit, Failure};
 use print::{Format, Output};
 use quartermaster_presentation::build_info;
 use response::Response;
+pub use seat::job_seats;
 pub use server::NoServer;
 use server::{Server, ServerCommand as _};
 

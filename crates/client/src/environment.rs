@@ -15,6 +15,8 @@ use crate::{Client, ClientConfig, ClientError, Inner, connect_timeout};
 pub enum Failure {
     /// The request could not be built.
     Invalid(String),
+    /// The host name is still being resolved.
+    Resolving(String),
     /// No connection was established.
     NotConnected(String),
     /// Connecting timed out, but may succeed with more time.
@@ -25,11 +27,24 @@ pub enum Failure {
     TooLarge(String),
 }
 
+impl Failure {
+    pub(crate) fn into_message(self) -> String {
+        match self {
+            Failure::Invalid(why)
+            | Failure::Resolving(why)
+            | Failure::NotConnected(why)
+            | Failure::ConnectTimedOut(why)
+            | Failure::Interrupted(why)
+            | Failure::TooLarge(why) => why,
+        }
+    }
+}
+
 impl From<HttpError> for Failure {
     fn from(error: HttpError) -> Failure {
         let why = error.to_string();
         match error {
-            HttpError::InvalidRequest(_) => Failure::Invalid(why),
+            HttpError::InvalidRequest(_) => Failure::Invalid(format!("cannot send the request: {why}")),
             HttpError::NotConnected(_) => Failure::NotConnected(why),
             HttpError::ConnectTimedOut(_) => Failure::ConnectTimedOut(why),
             HttpError::Interrupted(_) => Failure::Interrupted(why),

@@ -56,7 +56,8 @@ pub enum ClientError {
         /// The write's `Idempotency-Key`.
         key: String,
     },
-    /// A node rejected the request.
+    /// A node rejected the request. If the error has no code, it comes from other servers instead: every address has
+    /// rejected the request's size, or has rejected the request before the client had heard from any node.
     Refused {
         /// The node's address.
         node: String,
@@ -95,12 +96,39 @@ impl ClientError {
         if let ClientError::Refused { error, .. } = self { error.refusal() } else { None }
     }
 
-    /// Returns true if a write may have been applied despite the error, because its response was lost or invalid. After
-    /// any other error, the write was definitely not applied.
+    /// Returns true if a write may have been applied despite the error, because its response was lost, invalid or not
+    /// from a node. After any other error, the write was definitely not applied.
     #[must_use]
     #[doc(alias = "may_have_been_applied")]
     pub const fn may_have_been_done(&self) -> bool {
-        matches!(self, ClientError::Unknown { .. } | ClientError::Strange { .. })
+        matches!(self, ClientError::Unknown { .. } | ClientError::Strange { .. }) || self.is_foreign()
+    }
+
+    /// Returns true if the request was rejected by a server that is not a node.
+    #[must_use]
+    pub const fn is_foreign(&self) -> bool {
+        matches!(self, ClientError::Refused { error, .. } if error.code.is_empty())
+    }
+
+    /// Returns the status with which a node has refused the request.
+    #[must_use]
+    pub const fn node_status(&self) -> Option<u16> {
+        match self {
+            ClientError::Refused { status, .. } if !self.is_foreign() => Some(*status),
+            _ => None,
+        }
+    }
+
+    /// Describes the error as failed attempts.
+    pub(crate) fn into_attempts(self) -> Vec<Attempt> {
+        let why = self.to_string();
+        match self {
+            ClientError::NoNode { tried }
+            | ClientError::NotServed { tried, .. }
+            | ClientError::Unknown { tried, .. } => tried,
+            ClientError::Refused { node, .. } | ClientError::Strange { node, .. } => vec![Attempt { node, why }],
+            ClientError::Config(_) => Vec::new(),
+        }
     }
 
     /// Returns the delay that the cluster requested before a retry.
@@ -128,7 +156,7 @@ impl fmt::Display for ClientError {
             ClientError::Config(why) => f.write_str(why),
             ClientError::NoNode { .. } => f.write_str("no node responded"),
             ClientError::NotServed { .. } => f.write_str("no node could serve the request; it was not applied"),
-            ClientError::Unknown { .. } => f.write_str("timed out: the write may or may not have been applied"),
+            ClientError::Unknown { .. } => f.write_str("the write may or may not have been applied"),
             ClientError::Refused { status, error, .. } if error.message.is_empty() => write!(f, "HTTP status {status}"),
             ClientError::Refused { error, .. } => f.write_str(&error.message),
             ClientError::Strange { node, why } => {

@@ -79,33 +79,31 @@ impl IdToken {
         request.seat_types.clone_from(&self.seat_types);
 
         let client = client.plain(Credential::None);
-        let mut delivered = client.deliver_as_is(Request::login_with_id_token(&request)).await;
+        let mut delivered = client.sign_in(&request).await;
         // Version 0.4 rejects the field.
-        if matches!(delivered, Err(ClientError::Refused { status: 400, .. })) && !request.seat_types.is_empty() {
+        if delivered.as_ref().is_err_and(|error| error.node_status() == Some(400)) && !request.seat_types.is_empty() {
             request.seat_types.clear();
-            delivered = client.deliver_as_is(Request::login_with_id_token(&request)).await;
+            delivered = client.sign_in(&request).await;
         }
-        // Whatever became of the sign-in, the caller's own request was not sent.
-        let delivered = delivered.map_err(|error| match error {
-            ClientError::Unknown { tried, .. } => ClientError::NotServed { tried, retry_after: None },
-            other => other,
-        })?;
-        let token = Secret::new(&delivered.reply.read::<LoginAnswer>()?.token);
+        let token = Secret::new(&delivered?.reply.read::<LoginAnswer>()?.token);
         Ok((login.insert(token).clone(), true))
     }
 
     /// Sends a request under the login, and signs in again if that has expired or was revoked.
-    pub(crate) async fn deliver(&self, client: &Client, mut request: Request) -> Result<Delivered, ClientError> {
-        request.ensure_key();
+    pub(crate) async fn deliver(
+        &self,
+        client: &Client,
+        request: &Request,
+        maybe_done: &mut bool,
+    ) -> Result<Delivered, ClientError> {
         let (token, is_new) = self.login(client, None).await?;
-        match client.with_credential(Credential::Bearer(token.clone())).deliver_as_is(request.clone()).await {
-            Err(ClientError::Refused { status: 401, .. }) if !is_new => {}
+        match client.with_credential(Credential::Bearer(token.clone())).try_nodes(request, maybe_done).await {
+            Err(error) if error.node_status() == Some(401) && !is_new => {}
             result => return result,
         }
+
         let (token, _) = self.login(client, Some(&token)).await?;
-        let delivered = client.with_credential(Credential::Bearer(token)).deliver_as_is(request).await?;
-        // An earlier attempt on another node may have been applied before the login ended.
-        Ok(Delivered { repeated: true, ..delivered })
+        client.with_credential(Credential::Bearer(token)).try_nodes(request, maybe_done).await
     }
 }
 
@@ -147,6 +145,13 @@ impl Client {
         let Some(id_token) = &self.inner.id_token else { return Ok(()) };
         let Some(token) = id_token.login.lock().await.take() else { return Ok(()) };
         self.plain(Credential::Bearer(token)).logout().await
+    }
+
+    async fn sign_in(&self, id_token: &IdTokenRequest) -> Result<Delivered, ClientError> {
+        let mut request = Request::login_with_id_token(id_token);
+        request.ensure_key();
+        // Whatever becomes of the sign-in, the caller's own request has not been sent.
+        self.try_nodes(&request, &mut false).await
     }
 
     /// Returns a client whose requests are neither dry runs nor about the past.

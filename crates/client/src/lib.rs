@@ -17,9 +17,11 @@
 //!
 //! Guarantees:
 //!
-//! * A request goes to the node that responded last. If that node cannot be reached, responds with 502, 503 or 504, or
+//! * A request goes to the node that responded last. If that node cannot be reached, responds with a 5xx status, or
 //!   does not respond within `ClientConfig::attempt_timeout`, the client tries the next node. It gives up after
 //!   `ClientConfig::timeout`.
+//! * Only a node can refuse a request. After a response of any other server, such as a proxy, the outcome is unknown, and
+//!   the client tries the next node. [`ClientError::Refused`] names the exceptions.
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
 //!   applied only once.
 //! * Host names are resolved by the operating system. The first lookup may take up to `ClientConfig::timeout`. From
@@ -69,8 +71,10 @@
 #![warn(missing_docs)]
 
 mod attempt;
+mod classify;
 mod cluster;
 mod connect_timeout;
+mod credential_source;
 mod download;
 #[doc(hidden)]
 pub mod environment;
@@ -95,8 +99,8 @@ mod usage;
 mod tests;
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use attempt::{Attempt, AttemptKind};
@@ -120,9 +124,9 @@ pub use quartermaster_types::api as types;
 pub use request::{Reply, Request};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
-#[doc(hidden)]
-pub use seat::PLACE_EXPIRED;
 pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
+#[doc(hidden)]
+pub use seat::{PLACE_EXPIRED, supervised};
 pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
 #[doc(hidden)]
@@ -250,8 +254,10 @@ struct Inner {
     nodes: Vec<Url>,
     /// Index of the node that responded last.
     preferred: Arc<AtomicUsize>,
+    contact: Arc<Mutex<send::Contact>>,
     credential: Credential,
-    /// Takes the place of `credential`.
+    /// This field and the next take the place of `credential`.
+    credential_source: Option<Arc<credential_source::CredentialSource>>,
     id_token: Option<IdToken>,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
@@ -356,6 +362,8 @@ impl Client {
             nodes,
             preferred: Arc::default(),
             credential: config.credential.clone(),
+            credential_source: None,
+            contact: Arc::default(),
             id_token: None,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
@@ -454,7 +462,7 @@ impl Client {
     }
 
     fn with_credential(&self, credential: Credential) -> Client {
-        self.with_inner(Inner { credential, id_token: None, ..Inner::clone(&self.inner) })
+        self.with_inner(Inner { credential, credential_source: None, id_token: None, ..Inner::clone(&self.inner) })
     }
 
     /// The same client, with a timeout of at most this.

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use super::classify::Response;
 use super::{Client, ClientError, Request};
 
 /// The reason for skipping a node that ignores `at`.
@@ -50,11 +51,11 @@ impl Client {
 
     /// Returns false if the node ignored `at` and sent the current state. Otherwise, remembers the point in history
     /// that the response names.
-    pub(crate) fn is_of_asked_moment(&self, request: &Request, response: &reqwest::Response) -> bool {
-        if !request.has_query("at") || !matches!(response.status().as_u16(), 200..300 | 404) {
+    pub(crate) fn is_of_asked_moment(&self, request: &Request, response: &Response) -> bool {
+        if !request.has_query("at") || !matches!(response.status, 200..300 | 404) {
             return true;
         }
-        let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
+        let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok());
         let record = header("quartermaster-at-record").and_then(|record| record.parse().ok());
         let Some((record, time)) = record.zip(header("quartermaster-at-time")) else { return false };
         if let Some(past) = &self.past {

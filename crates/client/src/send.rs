@@ -1,18 +1,20 @@
 //! Sends requests: selects nodes, retries, and decides when to give up.
 
 use std::io::ErrorKind;
-use std::time::Duration;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
-use serde::Deserialize;
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::classify::{Response, Verdict, classify};
 use super::environment::Failure;
 use super::http::read_body;
+use super::past::OUTDATED;
 use super::{
-    ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, ApiError, Attempt, AttemptKind, CONNECT_TIMEOUT, Client,
-    ClientError, Credential, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
+    ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, Attempt, AttemptKind, CONNECT_TIMEOUT, Client, ClientError,
+    Credential, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
 };
 
 /// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
@@ -37,22 +39,15 @@ const OVERLOAD_PAUSE: Duration = Duration::from_secs(30);
 /// spaces.
 const NODES_HEADER: &str = "quartermaster-nodes";
 
-/// The result of one attempt.
-enum AttemptResult {
-    /// A final result.
-    Final(Result<Delivered, ClientError>),
-    /// No connection was established; nothing was sent.
-    NotConnected(String),
-    /// Connecting timed out, but may succeed with more time; nothing was sent.
-    ConnectTimedOut(String),
-    /// The node's host name is still being resolved; nothing was sent.
-    Resolving(String),
-    /// The request was sent, but there was no response.
-    Lost(String),
-    /// The node ignored `at` and responded with the current state.
-    Outdated,
-    /// The node cannot serve the request now; `unknown` means that a write may have been applied.
-    Unserved { why: String, unknown: bool, retry_after: Option<Duration> },
+/// What a client and its clones have heard from the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Contact {
+    /// True once a request has been served, or refused by a node. The addresses are then not simply wrong.
+    pub(crate) has_met_node: bool,
+    /// True once a response has had the nodes' header, which shows that no proxy removes it.
+    gets_node_header: bool,
+    /// The date of the last such response.
+    pub(crate) node_time: Option<SystemTime>,
 }
 
 /// A successful response, with details about the attempts that led to it.
@@ -71,11 +66,23 @@ pub(crate) struct Delivered {
 /// The accumulated outcome of the failed attempts.
 #[derive(Default)]
 struct Tries {
+    /// The last attempt at each address.
     last: Vec<Attempt>,
     connected: bool,
-    maybe_done: bool,
-    /// The shortest delay that a node requested in this round.
+    round: Round,
+}
+
+/// The outcome of one attempt at each address.
+#[derive(Default)]
+struct Round {
+    foreign: Vec<Response>,
+    /// The shortest delay that was requested.
     retry_after: Option<Duration>,
+    /// True if a node has ignored `at`.
+    is_outdated: bool,
+    /// True if any other address was reached.
+    may_serve: bool,
+    is_resolving: bool,
 }
 
 impl Client {
@@ -96,14 +103,6 @@ impl Client {
 
     /// Like [`Client::send`], but also returns details about the attempts.
     pub(crate) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
-        match &self.inner.id_token {
-            Some(id_token) => Box::pin(id_token.deliver(self, request)).await,
-            None => self.deliver_as_is(request).await,
-        }
-    }
-
-    /// Like [`Client::deliver`], but never signs in.
-    pub(crate) async fn deliver_as_is(&self, request: Request) -> Result<Delivered, ClientError> {
         let mut request = self.dated(request)?;
         // All attempts carry the same idempotency key, which makes it safe to repeat a write on another node.
         request.ensure_key();
@@ -111,6 +110,25 @@ impl Client {
             request = request.preview();
         }
 
+        let mut maybe_done = false;
+        let result = match (&self.inner.id_token, &self.inner.credential_source) {
+            (Some(id_token), _) => Box::pin(id_token.deliver(self, &request, &mut maybe_done)).await,
+            (None, Some(source)) => Box::pin(source.deliver(self, &request, &mut maybe_done)).await,
+            (None, None) => self.try_nodes(&request, &mut maybe_done).await,
+        };
+
+        match result {
+            Ok(delivered) => Ok(Delivered { repeated: maybe_done, ..delivered }),
+            // An error only speaks for its own attempt.
+            Err(error) if maybe_done && !error.may_have_been_done() => {
+                Err(ClientError::Unknown { tried: error.into_attempts(), key: request.key.unwrap_or_default() })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Tries the nodes in rounds, with one credential. Sets `maybe_done` if a failed attempt may have applied a write.
+    pub(crate) async fn try_nodes(&self, request: &Request, maybe_done: &mut bool) -> Result<Delivered, ClientError> {
         let begin = Instant::now();
         let deadline = begin + self.inner.timeout + request.long_poll;
         // A node may take a long time to prepare a download, but that extra time is not spent on retries.
@@ -120,31 +138,31 @@ impl Client {
         let mut is_slow = vec![false; self.inner.nodes.len()];
         let mut pause = MIN_BACKOFF;
         loop {
-            tries.retry_after = None;
-            let mut outdated = false;
-            let mut may_serve = false;
-            let mut is_resolving = false;
-
+            tries.round = Round::default();
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let extra =
                     if is_slow[node] { self.extra_connect_time(begin, &tries, is_last) } else { Duration::ZERO };
-                let until = || deadline.min(self.attempt_deadline(&request, deadline, is_last) + extra);
-                let outcome = self.resolve_and_try(node, &request, CONNECT_TIMEOUT + extra, until).await;
-                if let AttemptResult::Final(result) = outcome {
-                    self.prefer(node);
-                    let repeated = tries.maybe_done;
-                    return result.map(|delivered| Delivered { repeated, ..delivered });
+                let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra);
+                let result = self.resolve_and_try(node, request, CONNECT_TIMEOUT + extra, until).await;
+                if let Err(Failure::TooLarge(why)) = result {
+                    return Err(ClientError::Strange { node: display_url(&self.inner.nodes[node]), why });
                 }
+                is_slow[node] = matches!(result, Err(Failure::ConnectTimedOut(_)));
 
-                is_slow[node] = matches!(outcome, AttemptResult::ConnectTimedOut(_));
-                outdated |= matches!(outcome, AttemptResult::Outdated);
-                is_resolving |= matches!(outcome, AttemptResult::Resolving(_));
-                may_serve |= matches!(outcome, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
-                tries.note(display_url(&self.inner.nodes[node]), outcome, &request);
-                if Instant::now() + MIN_TIME_LEFT >= deadline {
-                    return Err(tries.give_up(&request));
+                let verdict = self.judge(request, result);
+                if let Some(result) = tries.note(display_url(&self.inner.nodes[node]), verdict, request, maybe_done) {
+                    self.prefer(node);
+                    return result;
                 }
+                if Instant::now() + MIN_TIME_LEFT >= deadline {
+                    // The next request must not spend its time on the same addresses.
+                    self.prefer((node + 1) % self.inner.nodes.len());
+                    break;
+                }
+            }
+            if let Some(result) = self.fall_back(&mut tries.round) {
+                return result;
             }
 
             // A node cannot tell clients apart before the handshake, so reports make way, and everything else persists.
@@ -158,18 +176,67 @@ impl Client {
             let patience =
                 if is_overloaded || is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
             let patience = self.inner.unreachable_patience.unwrap_or(patience);
-            let is_unreachable = !tries.connected && !is_resolving && begin.elapsed() >= patience;
-            if (outdated && !may_serve) || is_unreachable {
-                return Err(tries.give_up(&request));
-            }
+            let is_unreachable = !tries.connected && !tries.round.is_resolving && begin.elapsed() >= patience;
 
-            let wait = self.jittered(pause).max(tries.retry_after.unwrap_or_default());
-            if Instant::now() + wait + MIN_TIME_LEFT >= last_round {
-                return Err(tries.give_up(&request));
+            let wait = self.jittered(pause).max(tries.round.retry_after.unwrap_or_default());
+            let is_out_of_time = Instant::now() + wait + MIN_TIME_LEFT >= last_round;
+            if (tries.round.is_outdated && !tries.round.may_serve) || is_unreachable || is_out_of_time {
+                return Err(tries.give_up());
             }
             sleep(wait).await;
             pause = (pause * 2).min(MAX_BACKOFF);
         }
+    }
+
+    pub(crate) fn contact(&self) -> MutexGuard<'_, Contact> {
+        self.inner.contact.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Classifies an attempt, after setting aside the nodes that are not fit for this request.
+    fn judge(&self, request: &Request, result: Result<Response, Failure>) -> Verdict {
+        if let Ok(response) = &result {
+            if response.has_node_header() {
+                *self.contact() = Contact { has_met_node: true, gets_node_header: true, node_time: response.date() };
+            }
+
+            if let Some(left) = &request.left
+                && let Some(cluster) = AnsweringCluster::read(&response.headers)
+                && let Some(why) = left.refuse(&cluster, &response.address)
+            {
+                // The node may have counted the reports, and its cluster may itself be restored one day.
+                return Verdict::Unknown { why, foreign: None };
+            }
+            if (response.has_node_header() || response.is_success()) && !self.is_of_asked_moment(request, response) {
+                return Verdict::NotServed { why: OUTDATED.to_owned(), retry_after: None };
+            }
+        }
+        classify(request, result)
+    }
+
+    /// Makes use of the foreign responses of a round in which no node has served the request.
+    fn fall_back(&self, round: &mut Round) -> Option<Result<Delivered, ClientError>> {
+        let mut contact = self.contact();
+
+        // Behind a proxy that removes unknown headers, this is all that a success ever looks like.
+        if !contact.gets_node_header
+            && let Some(index) = round.foreign.iter().rposition(Response::is_success)
+        {
+            contact.has_met_node = true;
+            return Some(Ok(round.foreign.swap_remove(index).into()));
+        }
+        if round.foreign.len() < self.inner.nodes.len() {
+            return None;
+        }
+
+        // Retries help neither with wrong addresses, nor with a body that exceeds a proxy's limit.
+        let is_hopeless = |one: &Response| one.status == 413 || (!contact.has_met_node && one.status < 500);
+        if round.foreign.iter().all(is_hopeless) {
+            return Some(Err(round.foreign.swap_remove(0).into_foreign_error()));
+        }
+
+        // `None` is the smallest value, so proxies only get their delay if they all ask for one.
+        round.retry_after = round.foreign.iter().map(Response::retry_after).min().flatten();
+        None
     }
 
     /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out. It grows slowly if
@@ -188,16 +255,16 @@ impl Client {
         request: &Request,
         to_connect: Duration,
         until: impl Fn() -> Instant,
-    ) -> AttemptResult {
+    ) -> Result<Response, Failure> {
         let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
             Ok(()) => self.try_addresses(node, request, to_connect, until()).await,
-            Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
-            Err(error) => AttemptResult::NotConnected(error.to_string()),
+            Err(error) if error.kind() == ErrorKind::TimedOut => Err(Failure::Resolving(error.to_string())),
+            Err(error) => Err(Failure::NotConnected(error.to_string())),
         };
 
         // The connection that failed may have been the one to the proxy.
         if let Some(proxy) = &self.inner.proxy
-            && let AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why) = &mut outcome
+            && let Err(Failure::NotConnected(why) | Failure::ConnectTimedOut(why)) = &mut outcome
         {
             *why = format!("{why} (with proxy {proxy})");
         }
@@ -212,23 +279,26 @@ impl Client {
         request: &Request,
         to_connect: Duration,
         until: Instant,
-    ) -> AttemptResult {
+    ) -> Result<Response, Failure> {
         let begin = Instant::now();
         let to_connect = to_connect.min((until - begin).saturating_sub(CONNECT_MARGIN));
         if self.has_several_addresses(node) {
             let outcome = self.try_node(node, request, begin + to_connect / 2, until).await;
-            if !matches!(outcome, AttemptResult::NotConnected(_) | AttemptResult::ConnectTimedOut(_)) {
+            if !matches!(outcome, Err(Failure::NotConnected(_) | Failure::ConnectTimedOut(_))) {
                 return outcome;
             }
         }
         self.try_node(node, request, begin + to_connect, until).await
     }
 
-    async fn try_node(&self, node: usize, request: &Request, connect_by: Instant, attempt: Instant) -> AttemptResult {
-        let url = match request.url_on(&self.inner.nodes[node]) {
-            Ok(url) => url,
-            Err(error) => return AttemptResult::Final(Err(error)),
-        };
+    async fn try_node(
+        &self,
+        node: usize,
+        request: &Request,
+        connect_by: Instant,
+        attempt: Instant,
+    ) -> Result<Response, Failure> {
+        let url = request.url_on(&self.inner.nodes[node]).map_err(|error| Failure::Invalid(error.to_string()))?;
         let mut http = self.inner.http.request(request.method.clone(), url).headers(self.headers(request));
         if let Some((_, body)) = &request.body {
             http = http.body(body.clone());
@@ -236,12 +306,16 @@ impl Client {
 
         let turn = AddressTurn::begin(&self.inner.nodes[node]);
         let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
-        let response = match timeout_at(attempt, self.exchange(http, connect_by)).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(error)) => return self.interpret_failure(node, error),
-            Err(_) => return AttemptResult::Lost("timed out waiting for a response".to_owned()),
-        };
+        let response = timeout_at(attempt, self.exchange(http, connect_by))
+            .await
+            .map_err(|_elapsed| Failure::Interrupted("timed out waiting for a response".to_owned()))??;
+        let address = display_url(&self.inner.nodes[node]);
+        let status = response.status().as_u16();
+        let head = Response { address, status, headers: response.headers().clone(), body: Bytes::new(), unread: None };
+
         match proxy_turn {
+            // Another address of the same name may lead to a node.
+            _ if !head.has_node_header() && !head.is_success() => {}
             // Because of `NO_PROXY`, the address that has responded may belong to either host.
             Some(proxy_turn) => {
                 turn.succeed();
@@ -250,65 +324,13 @@ impl Client {
             None => turn.confirm(&response),
         }
 
-        self.read_response(node, request, response, attempt).await
-    }
-
-    async fn read_response(
-        &self,
-        node: usize,
-        request: &Request,
-        response: reqwest::Response,
-        attempt: Instant,
-    ) -> AttemptResult {
-        let name = display_url(&self.inner.nodes[node]);
-        let status = response.status().as_u16();
-        let retry_after = retry_after(response.headers());
-        let nodes = node_urls(response.headers());
-        let cluster = AnsweringCluster::read(response.headers());
-
-        if let Some(left) = &request.left
-            && let Some(cluster) = &cluster
-            && let Some(why) = left.refuse(cluster, &name)
-        {
-            // The node may have counted the reports, and its cluster may itself be restored one day.
-            return AttemptResult::Unserved { why, unknown: true, retry_after: None };
+        if request.is_download && head.is_success() {
+            return Ok(Response { unread: Some(Box::new(response)), ..head });
         }
-        if !self.is_of_asked_moment(request, &response) {
-            return AttemptResult::Outdated;
-        }
-
-        if request.is_download && response.status().is_success() {
-            let reply = Reply { node: name, status, body: Bytes::new() };
-            let unread = Some(Box::new(response));
-            return AttemptResult::Final(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
-        }
-
-        let write_unknown = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
-        let body = match timeout_at(attempt, read_body(response, ANSWER_BYTES)).await {
-            Ok(Ok(body)) => Bytes::from(body),
-            Ok(Err(error)) => return self.interpret_failure(node, error.into()),
-            Err(_) => return AttemptResult::Lost("timed out while reading the response".to_owned()),
-        };
-        if (200..300).contains(&status) {
-            let reply = Reply { node: name, status, body };
-            return AttemptResult::Final(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
-        }
-        interpret_error(name, status, retry_after, write_unknown, &body)
-    }
-
-    /// Interprets an attempt that got no complete response.
-    fn interpret_failure(&self, node: usize, error: Failure) -> AttemptResult {
-        match error {
-            Failure::NotConnected(why) => AttemptResult::NotConnected(why),
-            Failure::ConnectTimedOut(why) => AttemptResult::ConnectTimedOut(why),
-            Failure::Interrupted(why) => AttemptResult::Lost(why),
-            Failure::Invalid(why) => {
-                AttemptResult::Final(Err(ClientError::Config(format!("cannot send the request: {why}"))))
-            }
-            Failure::TooLarge(why) => {
-                AttemptResult::Final(Err(ClientError::Strange { node: display_url(&self.inner.nodes[node]), why }))
-            }
-        }
+        let body = timeout_at(attempt, read_body(response, ANSWER_BYTES))
+            .await
+            .map_err(|_elapsed| Failure::Interrupted("timed out while reading the response".to_owned()))??;
+        Ok(Response { body: body.into(), ..head })
     }
 
     /// Returns the deadline of an attempt. A hanging node must leave time for the others, unless it is the last one in
@@ -358,8 +380,8 @@ impl Client {
         {
             headers.insert("quartermaster-reason", reason.clone());
         }
-        if let Some(end) = request.job_end {
-            headers.insert("quartermaster-job", HeaderValue::from_static(end));
+        if let Some((name, value)) = request.optional_header {
+            headers.insert(name, HeaderValue::from_static(value));
         }
         if request.asks_for_nodes {
             headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
@@ -374,89 +396,72 @@ impl Client {
 }
 
 impl Tries {
-    fn note(&mut self, node: String, outcome: AttemptResult, request: &Request) {
-        let why = match outcome {
-            AttemptResult::Final(_) => return,
-            AttemptResult::NotConnected(why) | AttemptResult::ConnectTimedOut(why) | AttemptResult::Resolving(why) => {
+    /// Records an attempt, and returns the request's result if the attempt has decided it.
+    fn note(
+        &mut self,
+        node: String,
+        verdict: Verdict,
+        request: &Request,
+        maybe_done: &mut bool,
+    ) -> Option<Result<Delivered, ClientError>> {
+        let round = &mut self.round;
+        let why = match verdict {
+            Verdict::Done(response) => return Some(Ok(response.into())),
+            Verdict::Refused { error, is_stored } => {
+                // If an earlier attempt had been applied, the node would have repeated its response instead.
+                *maybe_done &= !is_stored;
+                return Some(Err(error));
+            }
+            Verdict::NotSent(Failure::Invalid(why)) => return Some(Err(ClientError::Config(why))),
+            Verdict::NotSent(failure) => {
+                round.is_resolving |= matches!(failure, Failure::Resolving(_));
+                failure.into_message()
+            }
+            Verdict::NotServed { why, retry_after } => {
+                self.connected = true;
+                round.is_outdated |= why == OUTDATED;
+                round.may_serve |= why != OUTDATED;
+                round.retry_after = [round.retry_after, retry_after].into_iter().flatten().min();
                 why
             }
-            AttemptResult::Outdated => {
+            Verdict::Unknown { why, foreign } => {
                 self.connected = true;
-                super::past::OUTDATED.to_owned()
-            }
-            AttemptResult::Lost(why) => {
-                self.connected = true;
-                self.maybe_done |= !request.is_read();
-                why
-            }
-            AttemptResult::Unserved { why, unknown, retry_after } => {
-                self.connected = true;
-                self.maybe_done |= unknown && !request.is_read();
-                self.retry_after = match (self.retry_after, retry_after) {
-                    (Some(one), Some(other)) => Some(one.min(other)),
-                    (one, other) => one.or(other),
-                };
+                round.may_serve = true;
+                round.foreign.extend(foreign);
+                *maybe_done |= !request.is_read();
                 why
             }
         };
 
         self.last.retain(|attempt| attempt.node != node);
         self.last.push(Attempt { node, why });
+        None
     }
 
-    fn give_up(self, request: &Request) -> ClientError {
-        let Tries { last: tried, connected, maybe_done, retry_after } = self;
-        if maybe_done {
-            ClientError::Unknown { tried, key: request.key.clone().unwrap_or_default() }
-        } else if connected {
-            ClientError::NotServed { tried, retry_after }
+    fn give_up(self) -> ClientError {
+        if self.connected {
+            ClientError::NotServed { tried: self.last, retry_after: self.round.retry_after }
         } else {
-            ClientError::NoNode { tried }
+            ClientError::NoNode { tried: self.last }
         }
     }
 }
 
-/// Returns the body if it is one short line of plain text, such as a node's response to plain HTTP on its TLS port.
-fn plain_message(body: &[u8]) -> Option<&str> {
-    const MAX_BYTES: usize = 200;
-    let text = std::str::from_utf8(body).ok()?.trim();
-    (text.len() <= MAX_BYTES && !text.starts_with(['<', '{']) && !text.contains(char::is_control)).then_some(text)
-}
-
-/// Interprets a complete response that is not a success.
-fn interpret_error(
-    node: String,
-    status: u16,
-    retry_after: Option<Duration>,
-    write_unknown: bool,
-    body: &[u8],
-) -> AttemptResult {
-    #[derive(Deserialize)]
-    struct Shape {
-        error: ApiError,
-    }
-    let error = match serde_json::from_slice::<Shape>(body) {
-        Ok(shape) => shape.error,
-        Err(_not_json) => {
-            ApiError { message: plain_message(body).unwrap_or_default().to_owned(), ..ApiError::default() }
+impl From<Response> for Delivered {
+    fn from(Response { address, status, headers, body, unread }: Response) -> Delivered {
+        let reply = Reply { node: address, status, body };
+        Delivered {
+            reply,
+            unread,
+            repeated: false,
+            nodes: node_urls(&headers),
+            cluster: AnsweringCluster::read(&headers),
         }
-    };
-
-    // Another node may be able to serve the request. After a gateway timeout, this one may have applied it.
-    if matches!(status, 502..=504) {
-        let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
-        return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };
     }
-    AttemptResult::Final(Err(ClientError::Refused { node, status, error: Box::new(error), retry_after }))
 }
 
 /// Returns the member URLs in a response. Version 0.1 sends none.
 fn node_urls(headers: &HeaderMap) -> Vec<String> {
     let urls = headers.get(NODES_HEADER).and_then(|urls| urls.to_str().ok()).unwrap_or_default();
     urls.split_ascii_whitespace().take(super::MAX_NODES).map(str::to_owned).collect()
-}
-
-/// Parses the `Retry-After` header, which nodes always send in seconds and never as a date.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok().map(Duration::from_secs)
 }

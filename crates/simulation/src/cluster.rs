@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -17,6 +17,7 @@ use quartermaster_api::{Context, DialectId, Limits};
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_replica::Replica;
@@ -107,7 +108,7 @@ impl Cluster {
         self.run(Command::User(UserCommand::CreateUser {
             name: name.into(),
             password: "$unusable".into(),
-            roles: [role].into_iter().collect(),
+            roles: Set::unit(role.into()),
             slave: None,
             source: None,
         }));
@@ -160,6 +161,9 @@ impl Cluster {
         let mut response = hyper::Response::new(body);
         *response.status_mut() = served.status;
         response.headers_mut().extend(served.headers);
+        // On a real node, the HTTP server adds this header.
+        let date = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(self.now_ms()));
+        response.headers_mut().insert("date", date.parse().expect("a header"));
         response
     }
 }

@@ -6,5 +6,5 @@ mod path;
 mod seeds;
 
 pub use cluster::{Cluster, Message};
-pub use path::{ADDRESSES, Fault, Path};
+pub use path::{ADDRESSES, Fault, Path, Sent};
 pub use seeds::for_each_seed;

@@ -68,6 +68,15 @@ impl Fault {
     }
 }
 
+/// A request that was sent while the cluster was up.
+#[derive(Debug)]
+pub struct Sent {
+    pub at_ms: u64,
+    /// The method and the path.
+    pub line: String,
+    pub fault: Option<Fault>,
+}
+
 /// The path from one host to the cluster. It is reliable until faults are set.
 pub struct Path {
     state: Mutex<PathState>,
@@ -80,7 +89,8 @@ struct PathState {
     lasting: [Option<Fault>; ADDRESSES.len()],
     /// Requests that are still under way, with their times of arrival.
     late: Vec<(u64, Message)>,
-    trace: Vec<(u64, String)>,
+    trace: Vec<Sent>,
+    clock_lag_ms: u64,
 }
 
 impl Path {
@@ -92,6 +102,7 @@ impl Path {
             lasting: Default::default(),
             late: Vec::new(),
             trace: Vec::new(),
+            clock_lag_ms: 0,
         };
         Arc::new(Path { state: Mutex::new(state) })
     }
@@ -117,17 +128,21 @@ impl Path {
         self.lock().lasting = faults;
     }
 
-    /// Removes and returns the time and a description of each request since the last call.
-    pub fn take_trace(&self) -> Vec<(u64, String)> {
+    /// Sets the host's wall clock back.
+    pub fn lose_time(&self, ms: u64) {
+        self.lock().clock_lag_ms += ms;
+    }
+
+    /// Returns the requests since the last call.
+    pub fn take_trace(&self) -> Vec<Sent> {
         std::mem::take(&mut self.lock().trace)
     }
 
     /// Delivers the late requests that are due. Call it within a Tokio runtime, after moving the cluster's clock.
     pub fn deliver_late_requests(&self) {
-        let PathState { cluster, late, trace, .. } = &mut *self.lock();
+        let PathState { cluster, late, .. } = &mut *self.lock();
         for (_, message) in late.extract_if(.., |(at, _)| *at <= cluster.now_ms()) {
             if cluster.is_up() {
-                trace.push((cluster.now_ms(), format!("{} {} arrives late", message.method, message.path)));
                 // Nobody waits for the response, so a long poll ends after its write.
                 drop(tokio::task::unconstrained(cluster.serve(message)).now_or_never());
             }
@@ -136,7 +151,7 @@ impl Path {
 
     /// Decides the fate of a request to an address.
     fn next_fault(&self, address: usize, message: &Message) -> Option<Fault> {
-        let PathState { cluster, random, fault_percent, lasting, late, trace } = &mut *self.lock();
+        let PathState { cluster, random, fault_percent, lasting, late, trace, .. } = &mut *self.lock();
         let mut fault = lasting.get(address).copied().flatten();
         if fault.is_none() && random.u8(..100) < *fault_percent {
             fault = Some(Fault::random(random));
@@ -153,7 +168,7 @@ impl Path {
         if let Some(Fault::LateRequest(ms) | Fault::Repeated(ms)) = fault {
             late.push((cluster.now_ms() + ms, message.clone()));
         }
-        trace.push((cluster.now_ms(), format!("{} {} {fault:?}", message.method, message.path)));
+        trace.push(Sent { at_ms: cluster.now_ms(), line: format!("{} {}", message.method, message.path), fault });
         fault
     }
 
@@ -208,7 +223,8 @@ impl Environment for Path {
     }
 
     fn wall_clock(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.lock().cluster.now_ms())
+        let state = self.lock();
+        UNIX_EPOCH + Duration::from_millis(state.cluster.now_ms() - state.clock_lag_ms)
     }
 
     fn random(&self) -> u8 {

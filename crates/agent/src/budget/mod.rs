@@ -313,5 +313,5 @@ impl Budget {
 
 /// Returns true if the node is too old to have the headroom route.
 pub(crate) const fn is_unsupported(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: 404 | 405, .. })
+    matches!(error.node_status(), Some(404 | 405))
 }

@@ -103,8 +103,7 @@ impl Meter {
     /// Processes the failure of a request. If no node can have counted it, its reports are as if they were never sent.
     /// If there was no response in time, the next request is smaller.
     pub(crate) fn sending_failed(&mut self, batch: &Batch, error: &ClientError) -> Result<(), AgentError> {
-        let server_error = matches!(error, ClientError::Refused { status: 500.., .. });
-        if server_error || error.may_have_been_done() {
+        if error.may_have_been_done() {
             self.request_bytes = (batch.weight / 2).clamp(MIN_REQUEST_BYTES, MAX_REQUEST_BYTES);
             return Ok(());
         }

@@ -151,6 +151,7 @@ impl Login {
 /// count: it causes no lockout, and may be accepted as soon as an administrator adds a trust rule.
 pub(crate) fn is_refused(error: &ClientError) -> bool {
     match error {
+        _ if error.is_foreign() => false,
         ClientError::Refused { status, error, .. } => {
             (*status == 401 && error.code != ID_TOKEN_REJECTED) || error.code == "locked_out"
         }

@@ -46,14 +46,32 @@ pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
         connection.client = None;
     }
     let client = connection.client()?;
+    let others = client.with_other_nodes(&connection.members);
+    let client = connection.first_choice(&client);
+    let sending = Box::pin(send_to_any(&client, others, request));
     let (sent, mut connection) = if connection.is_accepted {
         drop(connection);
-        (client.send(request).await, shared.lock().await)
+        (sending.await, shared.lock().await)
     } else {
-        (client.send(request).await, connection)
+        (sending.await, connection)
     };
     connection.note(sent.as_ref().err());
-    sent.map(drop)
+    sent
+}
+
+/// Returns true unless a node has refused the request, or it cannot be sent at all.
+fn may_succeed_elsewhere(error: &ClientError) -> bool {
+    error.node_status().is_none() && !matches!(error, ClientError::Config(_))
+}
+
+/// Sends a request to the configured nodes, and then to the other members.
+async fn send_to_any(client: &Client, others: Option<Client>, request: Request) -> Result<(), ClientError> {
+    let request = request.key(uuid::Uuid::new_v4().to_string());
+    match (client.send(request.clone()).await, others) {
+        (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.send(request).await.or(Err(error)),
+        (result, _) => result,
+    }
+    .map(drop)
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
@@ -138,7 +156,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
         let client = self.client()?;
         let mut result = Box::pin(request(self.first_choice(&client))).await;
-        if result.as_ref().is_err_and(|error| error.retry_after().is_none() && !error.tried().is_empty())
+        if result.as_ref().is_err_and(may_succeed_elsewhere)
             && let Some(others) = client.with_other_nodes(&self.members)
         {
             result = Box::pin(request(others)).await;
@@ -180,7 +198,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     async fn try_nodes(&mut self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         let client = self.client()?;
         let error = match self.first_choice(&client).deliver_reports(reports, left).await {
-            Err(error) if error.retry_after().is_none() && !error.tried().is_empty() => error,
+            Err(error) if may_succeed_elsewhere(&error) => error,
             result => return result,
         };
         let Some(others) = client.with_other_nodes(&self.members) else { return Err(error) };

@@ -8,7 +8,6 @@ mod exporter;
 mod exposition;
 mod files;
 pub(crate) mod fixture;
-mod flexnet_site;
 mod gate;
 mod people;
 pub(crate) mod power;

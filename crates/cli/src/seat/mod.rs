@@ -2,6 +2,7 @@
 
 pub(super) mod bind;
 mod change;
+pub mod job_seats;
 mod proof;
 pub(super) mod run;
 mod signals;

@@ -29,8 +29,8 @@ pub struct Request {
     pub(crate) key: Option<String>,
     /// The header of a conditional write.
     pub(crate) condition: Option<(HeaderName, String)>,
-    /// How the job of a returned seat has ended.
-    pub(crate) job_end: Option<&'static str>,
+    /// The name and value of a header that older nodes ignore. They would reject an unknown field in the body.
+    pub(crate) optional_header: Option<(&'static str, &'static str)>,
     pub(crate) accept: Option<&'static str>,
     pub(crate) long_poll: Duration,
     /// True if the caller streams the body of a successful response.
@@ -64,7 +64,7 @@ impl Request {
             body: None,
             key: None,
             condition: None,
-            job_end: None,
+            optional_header: None,
             accept: None,
             long_poll: Duration::ZERO,
             is_download: false,
@@ -197,6 +197,11 @@ impl Request {
         self.is_read
     }
 
+    /// Returns true if the path is below `/api/v1`.
+    pub(crate) fn is_native(&self) -> bool {
+        matches!(self.path.as_slice(), [api, version, ..] if api == "api" && version == "v1")
+    }
+
     /// Returns true if the request has this query parameter.
     pub(crate) fn has_query(&self, name: &str) -> bool {
         self.query.iter().any(|(known, _)| known == name)
@@ -206,7 +211,7 @@ impl Request {
     /// with 404 instead of applying the write.
     pub(crate) fn preview(mut self) -> Request {
         let is_dry_run = self.has_query("dry_run");
-        if !self.is_read() && !is_dry_run && self.path.starts_with(&["api".to_owned(), "v1".to_owned()]) {
+        if !self.is_read() && !is_dry_run && self.is_native() {
             self.path.insert(2, "dry-run".to_owned());
         }
         self

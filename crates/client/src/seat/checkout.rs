@@ -5,6 +5,8 @@ use std::time::Duration;
 use quartermaster_types::duration::millis;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::supervised::Supervision;
+use super::term::{End, Stopwatch};
 use super::{PLACE_EXPIRED, SeatError, SeatRequest, is_unserved};
 use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Request};
@@ -22,16 +24,35 @@ pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Effectively forever, but short enough to be added to an `Instant`.
 pub(super) const FOREVER: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// A seat whose lease started no earlier than `requested`.
 pub(super) struct Granted {
     pub(super) response: SeatAnswer,
-    pub(super) requested: Instant,
+    /// Runs since before the lease started.
+    pub(super) age: Stopwatch,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Options {
+    pub(super) with_token: bool,
+    pub(super) supervision: Option<Supervision>,
+}
+
+impl Options {
+    /// Returns the end of a wait that begins now.
+    pub(super) fn deadline(self, request: &SeatRequest) -> Instant {
+        let patience = self.supervision.map(|supervision| supervision.patience);
+        Instant::now() + request.wait.or(patience).unwrap_or_default().min(FOREVER)
+    }
+
+    /// Returns the time for giving back what a failed checkout has got.
+    pub(super) fn cleanup_time(self, deadline: Instant) -> Duration {
+        if self.supervision.is_some() { CLEANUP_TIMEOUT.max(deadline - Instant::now()) } else { CLEANUP_TIMEOUT }
+    }
 }
 
 struct Checkout<'a, P> {
     client: &'a Client,
     request: &'a SeatRequest,
-    with_token: bool,
+    options: Options,
     progress: P,
     deadline: Instant,
     /// The idempotency key of a checkout that may have been applied. Sending it again returns the same seat.
@@ -40,38 +61,39 @@ struct Checkout<'a, P> {
     seat: Option<Seat>,
     /// The number of positions by which the queue entry advanced between the last two responses.
     advance: u64,
-    /// The time at which the last successful request was sent.
-    renewed: Instant,
+    /// Runs since the last successful request was sent.
+    age: Stopwatch,
 }
 
 pub(super) async fn run(
     client: &Client,
     request: &SeatRequest,
-    with_token: bool,
+    options: Options,
     cancel: impl Future<Output = ()>,
     progress: impl Fn(&str),
 ) -> Result<Granted, SeatError> {
-    let deadline = Instant::now() + request.wait.unwrap_or_default().min(FOREVER);
+    let deadline = options.deadline(request);
     let mut checkout = Checkout {
         client,
         request,
-        with_token,
+        options,
         progress,
         deadline,
         key: None,
         seat: None,
         advance: 0,
-        renewed: Instant::now(),
+        age: Stopwatch::start(client),
     };
 
     let result = tokio::select! {
+        biased;
         result = checkout.get_seat() => result,
         () = cancel => Err(SeatError::Cancelled),
     };
 
     // If leaving fails too, the seat or queue entry expires at the end of its lease.
     if result.is_err() {
-        drop(timeout(CLEANUP_TIMEOUT, checkout.leave()).await);
+        let _timed_out = timeout(options.cleanup_time(deadline), checkout.leave()).await;
     }
     result
 }
@@ -105,27 +127,25 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             }
 
             // Measure the lease from before the request, so that a slow response cannot make it seem longer.
-            let requested = Instant::now();
+            let age = Stopwatch::start(self.client);
             let result = match self.seat.clone() {
                 None => self.request_seat().await,
                 Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat, is_near).await,
                 Some(seat) => self.renew(&seat).await.map(Some),
             };
             let error = match result {
-                Ok(Some(response)) => return Ok(Granted { response, requested }),
+                Ok(Some(response)) => return Ok(Granted { response, age }),
                 Ok(None) => {
                     self.report_position()?;
-                    self.renewed = requested;
+                    self.age = age;
                     continue;
                 }
                 Err(error) => error,
             };
 
-            // A queue entry that ended before it could expire was removed by an operator, so do not queue again.
-            let kept_ms = self.seat.as_ref().and_then(|seat| seat.next_beat_in_ms).unwrap_or_default() * 2;
-            let has_ended = matches!(error.refusal(), Some(Refusal::SeatEnded { .. }));
-            let has_lapsed = has_ended && millis(self.renewed.elapsed()) > kept_ms;
-            let may_retry = is_unserved(&error) || is_limit(&error) || has_lapsed;
+            let has_lapsed = self.has_lapsed(&error);
+            let may_retry =
+                self.is_unavailable(&error) || has_lapsed || (is_limit(&error) && self.request.wait.is_some());
             if !may_retry || Instant::now() >= self.deadline {
                 return Err(error.into());
             }
@@ -134,12 +154,36 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                 return Err(error.into());
             }
             if has_lapsed {
-                (self.progress)(PLACE_EXPIRED);
-                // The old key refers to the entry that has ended.
-                self.key = None;
-                self.seat = None;
+                self.forget_place();
             }
         }
+    }
+
+    /// Returns true if the place in the queue is gone, and it was not an operator who has removed it.
+    fn has_lapsed(&self, error: &ClientError) -> bool {
+        match error.refusal() {
+            Some(Refusal::SeatEnded { .. }) => self.seat.as_ref().is_none_or(|seat| {
+                let safe_for = Duration::from_millis(seat.next_beat_in_ms.unwrap_or_default()) * 2;
+                self.age.cause_of_end(seat, safe_for) == End::Expired
+            }),
+            // The cluster was restored from a backup that lacks the entry.
+            Some(Refusal::NoSuchSeat { .. } | Refusal::NotYourSeat { .. }) => true,
+            _ => false,
+        }
+    }
+
+    fn forget_place(&mut self) {
+        (self.progress)(PLACE_EXPIRED);
+        // The old key refers to the entry that has ended.
+        self.key = None;
+        self.seat = None;
+    }
+
+    /// Returns true if a retry may reach a node. An address that has never led to the API is taken to be wrong.
+    fn is_unavailable(&self, error: &ClientError) -> bool {
+        let has_wrong_path = error.node_status() == Some(404) && self.seat.is_none();
+        let has_wrong_host = error.is_foreign() && !self.client.contact().has_met_node;
+        is_unserved(error) && !has_wrong_path && !has_wrong_host
     }
 
     /// Reports the client's position if it is in the queue, or fails if it has waited there until its deadline.
@@ -167,7 +211,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     /// Waits without a connection. The jitter spreads the jobs of an array, which all started together.
     async fn wait_until_heartbeat(&self) {
         let interval = self.seat.as_ref().map_or(MAX_LONG_POLL, heartbeat_interval);
-        sleep_until(self.deadline.min(self.renewed + interval * 3 / 4 + self.client.jittered(interval / 4))).await;
+        sleep_until(self.deadline.min(self.age.started + interval * 3 / 4 + self.client.jittered(interval / 4))).await;
     }
 
     /// Waits until a retry may succeed.
@@ -193,10 +237,15 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         body.seat_type.clone_from(product);
         body.workers = *workers;
         body.over = Some(if *all_workers { "refuse" } else { "clamp" }.to_owned());
-        body.token = self.with_token;
+        body.token = self.options.with_token;
         body.queue = wait.is_some();
         body.client.clone_from(client);
-        Request::checkout(&body).key(key)
+
+        let mut request = Request::checkout(&body).key(key);
+        if self.options.supervision.is_some_and(|supervision| supervision.short_lease) {
+            request.optional_header = Some(("quartermaster-lease", "short"));
+        }
+        request
     }
 
     /// Requests a seat. Returns `None` if it still has to be waited for or claimed.
@@ -212,7 +261,8 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         // Keep the key while any attempt may have been applied, so that a retry cannot take a second seat. Otherwise,
         // discard it, because the cluster would answer it with the same refusal again.
         if let Err(error) = &reply {
-            let is_unclear = error.may_have_been_done() || (was_unclear && is_unserved(error));
+            let is_stored = error.refusal().is_some() && !matches!(error.node_status(), Some(401 | 429));
+            let is_unclear = error.may_have_been_done() || (was_unclear && !is_stored);
             if !is_unclear {
                 self.key = None;
             }
@@ -243,6 +293,12 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         let deadline = if is_near { self.deadline } else { self.deadline + PAUSE };
         if let Ok(reply) = timeout_at(deadline, self.client.with_timeout(interval).send(beat)).await {
             let renewed: Seat = reply?.read()?;
+            // After a restore, the id may belong to another job of the same user.
+            if (&renewed.client, &renewed.product) != (&entry.client, &entry.product) {
+                self.forget_place();
+                return Ok(None);
+            }
+
             self.advance = entry.position.unwrap_or_default().saturating_sub(renewed.position.unwrap_or_default());
             self.seat = Some(renewed);
         }
@@ -251,7 +307,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
     /// Gives a seat from the queue its full lease, and a token if one was requested.
     async fn renew(&self, seat: &Seat) -> Result<SeatAnswer, ClientError> {
-        if self.with_token {
+        if self.options.with_token {
             return self.client.claim_session(seat.seat).await;
         }
         self.client.send(Request::beat_session(seat.seat, &BeatRequest::default())).await?.read()
@@ -285,11 +341,13 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     }
 
     /// Releases the seat or the queue entry, even if the response to its checkout never arrived.
-    async fn leave(&self) -> Result<(), ClientError> {
-        if self.client.dry_run {
-            return Ok(());
+    async fn leave(&self) {
+        while !self.client.dry_run && self.try_to_leave().await.is_err_and(|error| self.is_unavailable(&error)) {
+            sleep(PAUSE).await;
         }
+    }
 
+    async fn try_to_leave(&self) -> Result<(), ClientError> {
         let client = self.client.with_timeout(CLEANUP_TIMEOUT);
         let id = match (&self.seat, &self.key) {
             (Some(seat), _) => seat.seat,

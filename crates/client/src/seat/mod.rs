@@ -1,12 +1,17 @@
 //! Floating seats that renew themselves in the background.
 
 mod checkout;
+mod keep;
 mod lease;
+pub mod supervised;
+mod term;
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use checkout::Options;
 use lease::Lease;
+use term::Term;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -94,7 +99,9 @@ impl SeatError {
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. } | ReadingStale { .. }));
         let is_untrusted = matches!(error, ClientError::NoNode { tried }
             if !tried.is_empty() && tried.iter().all(|attempt| attempt.kind().is_certificate_error()));
-        is_full || checkout::is_limit(error) || (is_unserved(error) && !is_untrusted)
+        let is_unavailable =
+            matches!(error, ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. });
+        is_full || checkout::is_limit(error) || (is_unavailable && !is_untrusted)
     }
 }
 
@@ -145,7 +152,13 @@ pub struct Loss {
 
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match &self.reason {
+        self.reason.fmt(f)
+    }
+}
+
+impl fmt::Display for LossReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
             LossReason::NotRenewed => "the seat is lost: no node renewed it in time",
             LossReason::Released => "the seat is lost: it was released, or its user is no longer allowed to hold it",
             LossReason::Expired => "the seat is lost: its lease expired, and no other seat is free",
@@ -163,7 +176,7 @@ impl std::error::Error for Loss {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobEnd {
-    /// The job had its seats, so the next one can get them at once.
+    /// The job has succeeded. Since rules version 10 this has no effect, because only the server can confirm a checkout.
     Succeeded,
     /// The license server had no seat. The next request with the same user and client name gets this job's place.
     Refused,
@@ -294,13 +307,14 @@ impl Client {
         cancel: impl Future<Output = ()>,
         progress: impl Fn(&str),
     ) -> Result<Seat, SeatError> {
-        let mut lease = Lease::take(self, with_random_id(request)?, cancel, progress).await?;
-        let of = |lease: &Lease| Status { details: lease.seat.clone(), verified: lease.verified.clone(), loss: None };
-        let (sender, status) = watch::channel(of(&lease));
+        let options = Options { with_token: true, supervision: None };
+        let mut lease = Box::pin(Lease::take(self, with_random_id(request)?, options, cancel, progress)).await?;
+        let of = |term: &Term| Status { details: term.seat.clone(), verified: term.verified.clone(), loss: None };
+        let (sender, status) = watch::channel(of(&lease.term));
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             let keep = async {
-                let loss = lease.keep(|lease| drop(sender.send(of(lease)))).await;
+                let loss = keep::until_lost(&mut lease, |term| drop(sender.send(of(term)))).await;
                 sender.send_modify(|status| status.loss = Some(loss));
                 // The work may continue for a moment, so do not release a seat that may still be held.
                 std::future::pending::<()>().await;
@@ -309,7 +323,7 @@ impl Client {
                 () = keep => None,
                 end = stopped => end.ok().flatten(),
             };
-            lease.release(end).await
+            lease.release(end, lease.release_time()).await
         });
         Ok(Seat { status, stop, task })
     }
@@ -326,7 +340,7 @@ impl Client {
         cancel: impl Future<Output = ()>,
         progress: impl Fn(&str),
     ) -> Result<types::SeatAnswer, SeatError> {
-        Ok(checkout::run(self, request, with_token, cancel, progress).await?.response)
+        Ok(checkout::run(self, request, Options { with_token, supervision: None }, cancel, progress).await?.response)
     }
 }
 
@@ -345,7 +359,12 @@ fn with_random_id(mut request: SeatRequest) -> Result<SeatRequest, ClientError> 
     Ok(request)
 }
 
-/// Returns true if the cluster did not serve a request, but may do so later.
-const fn is_unserved(error: &ClientError) -> bool {
-    matches!(error, ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. })
+/// Returns true if no node has said anything about the seat itself, so that the same request may succeed later.
+fn is_unserved(error: &ClientError) -> bool {
+    match error {
+        ClientError::Config(_) => false,
+        // Every node has the paths for seats, so only a proxy can have made one unknown.
+        ClientError::Refused { error, .. } => matches!(error.code.as_str(), "" | "locked_out" | "unknown_path"),
+        _ => true,
+    }
 }

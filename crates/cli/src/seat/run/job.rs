@@ -12,17 +12,14 @@ use tokio::time::sleep;
 use super::messages::say;
 use super::processes::{self, POLL_INTERVAL, Process};
 use super::relay::{Received, Relay};
-use super::{FAILED, MAX_NOTICE, Outcome, platform};
+use super::{FAILED, Outcome, platform};
+use crate::seat::job_seats::{Control, MAX_NOTICE};
 use crate::seat::signals::{Signals, TERMINATING, not_ignored};
 
-/// Instructions from the holders of the seats.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Control {
-    /// Set when a seat is lost: the time by which the job must be dead.
-    pub(super) stop_by: Option<Instant>,
-    /// The number of seats that are being replaced. The job is paused unless this is zero.
-    pub(super) replacing: usize,
-}
+/// A paused program cannot handle a terminating signal, so it is killed if it is still paused after this time.
+const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
+/// The interval between scans while all processes are paused, which can last for hours.
+const PAUSED_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct Job {
     program: Pid,
@@ -36,8 +33,8 @@ pub(super) struct Job {
     exit: Option<(Outcome, Instant)>,
     /// A terminating signal that came too late for the program, and so applies to `seat run` itself.
     late_signal: Option<i32>,
-    /// True once any terminating signal has arrived.
-    was_cancelled: bool,
+    /// The time of the last terminating signal.
+    cancelled: Option<Instant>,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
     /// The processes that we have sent SIGSTOP.
@@ -66,7 +63,7 @@ impl Job {
             terminating,
             exit: None,
             late_signal: None,
-            was_cancelled: false,
+            cancelled: None,
             group_terminated: None,
             paused: BTreeSet::new(),
         })
@@ -78,12 +75,13 @@ impl Job {
     /// It gets SIGTERM first, and SIGKILL after `notice` or at [`Control::stop_by`], whichever comes first.
     pub(super) async fn wait(&mut self, mut control: watch::Receiver<Control>, linger: Duration, notice: Duration) {
         let mut stopping_since = None;
+        let mut paused_since = None;
         loop {
             let outcome = processes::reap(self.program, |pid, signal| self.relay.child_exited(pid, signal));
             self.exit = self.exit.or(outcome.map(|outcome| (outcome, Instant::now())));
-            let Control { stop_by, replacing } = *control.borrow_and_update();
+            let Control { stop_by, is_paused } = *control.borrow_and_update();
             let must_stop = stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper);
-            let must_poll = must_stop || self.exit.is_some() || replacing > 0;
+            let must_poll = must_stop || self.exit.is_some() || is_paused;
             let running = if must_poll { self.processes() } else { BTreeMap::new() };
             // A scan can miss a process whose parent exits meanwhile, so confirm the result with a second one.
             if self.exit.is_some() && running.is_empty() && self.processes().is_empty() {
@@ -98,20 +96,33 @@ impl Job {
                 stopping_since = Some(Instant::now());
             }
             let is_due = stop_by.is_some_and(|stop_by| Instant::now() + POLL_INTERVAL >= stop_by);
-            if is_due || stopping_since.is_some_and(|since| since.elapsed() >= notice) {
+            paused_since = is_paused.then(|| paused_since.unwrap_or_else(Instant::now));
+            let is_stuck = paused_since.is_some_and(|since| must_stop || self.cannot_handle_signal(since));
+            if is_due || is_stuck || stopping_since.is_some_and(|since| since.elapsed() >= notice) {
                 running.keys().for_each(|pid| processes::signal(*pid, Signal::KILL));
                 platform::signal_program_group(self.program, Signal::KILL);
-            } else if replacing > 0 {
+            } else if is_paused {
                 self.pause(&running);
             } else {
                 self.resume();
             }
+
+            let is_idle = is_paused && running.values().all(|process| process.is_stopped);
+            let interval = if is_idle { PAUSED_POLL_INTERVAL } else { POLL_INTERVAL };
             tokio::select! {
                 received = self.relay.next() => received.into_iter().for_each(|received| self.handle(&received)),
                 Ok(()) = control.changed() => {}
-                () = sleep(POLL_INTERVAL), if must_poll => {}
+                () = sleep(interval), if must_poll => {}
             }
         }
+    }
+
+    /// Returns true if a terminating signal has waited too long for the end of a pause. Schedulers send CONT and TERM
+    /// together, so a signal just before the pause counts too.
+    fn cannot_handle_signal(&self, paused_since: Instant) -> bool {
+        self.cancelled.is_some_and(|at| {
+            at + MAX_PAUSE_AFTER_SIGNAL >= paused_since && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL
+        })
     }
 
     /// Waits for a terminating signal after the job has ended.
@@ -131,7 +142,7 @@ impl Job {
 
     /// Returns the program's exit code, unless somebody has asked the job to stop.
     pub(super) fn own_exit_code(&self) -> Option<u8> {
-        self.exit.filter(|_| !self.was_cancelled).map(|(outcome, _)| outcome.code())
+        self.exit.filter(|_| self.cancelled.is_none()).map(|(outcome, _)| outcome.code())
     }
 
     /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
@@ -144,7 +155,9 @@ impl Job {
 
     fn handle(&mut self, received: &Received) {
         let Received { signal, reached_group } = *received;
-        self.was_cancelled |= self.terminating.contains(&signal);
+        if self.terminating.contains(&signal) {
+            self.cancelled = Some(Instant::now());
+        }
         if signal == SIGTERM {
             self.group_terminated = reached_group.or(self.group_terminated);
         }

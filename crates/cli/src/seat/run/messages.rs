@@ -1,7 +1,6 @@
 //! The supervisor's messages. A separate thread writes them, because a full pipe or a paused terminal must not keep the
 //! supervisor from renewing a seat or stopping the job.
 
-use std::cell::RefCell;
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -21,16 +20,6 @@ static WRITER: Mutex<Option<(SyncSender<String>, JoinHandle<()>)>> = Mutex::new(
 /// Prints a line to standard error without blocking.
 pub(super) fn say(text: &str) {
     enqueue(format!("quartermaster: {}\n", print::plain(text)));
-}
-
-/// Returns a function like [`say`] that skips consecutive duplicates.
-pub(super) fn say_changes() -> impl Fn(&str) {
-    let last = RefCell::new(String::new());
-    move |text| {
-        if last.replace(text.to_owned()) != text {
-            say(text);
-        }
-    }
 }
 
 /// Prints the warnings that the client logs while it renews a seat, such as a rejected proof.

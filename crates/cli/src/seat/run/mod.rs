@@ -1,4 +1,5 @@
-//! `seat run`: runs a program while holding one or more seats.
+//! `seat run`: runs a program while holding one or more seats. The decisions are in [`job_seats`](super::job_seats), and
+//! this module carries them out with processes and signals.
 //!
 //! The job must stop even if `quartermaster` is killed, so the command consists of several processes:
 //!
@@ -9,36 +10,37 @@
 //!   └ witness     reveals which signals were sent to that whole group (see `relay`)
 //! ```
 
+mod input;
 mod job;
 mod messages;
 mod platform;
 mod processes;
 mod relay;
-mod seats;
 mod wrapper;
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
-use futures_util::future::join_all;
-use quartermaster_client::{Client, JobEnd, Seat, SeatRequest};
+use quartermaster_client::supervised::Term;
+use quartermaster_client::{Client, SeatRequest};
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use rustix::io::Errno;
 use rustix::process::{self, Pid};
 use signal_hook::consts::{SIGCHLD, SIGINT};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use self::job::{Control, Job};
+use self::input::Input;
+use self::job::Job;
 use self::relay::FORWARDED;
-use self::seats::{Holder, OnLoss};
+use super::job_seats::{Control, JobSeats, MAX_CLEANUP_TIME, MAX_NOTICE, OnLoss, Policy, RunError};
 use super::signals::{self, Signals, TERMINATING};
 use super::take::SeatOptions;
 use super::vendor::Vendor;
@@ -58,15 +60,11 @@ Exit codes: the program's own, or 128 plus the number of the signal that killed 
   127  the program was not found";
 
 /// No seat became free in time, or a seat was lost. This is `EX_TEMPFAIL`; our usual codes would look like the program's.
-const NO_SEAT: u8 = 75;
+pub(super) const NO_SEAT: u8 = 75;
 /// Any other failure of quartermaster. This code and the next two match those of `env` and `timeout`.
 pub(crate) const FAILED: u8 = 125;
 const CANNOT_START: u8 = 126;
 const NOT_FOUND: u8 = 127;
-/// Maximum time between SIGTERM and SIGKILL.
-const MAX_NOTICE: Duration = Duration::from_secs(30);
-/// Maximum time to keep trying to return the seats after a terminating signal. It is long enough for an election.
-const MAX_RELEASE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 /// Contains the wrapper's process id. It is set only for the supervisor.
 const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
 /// Variables that are removed from the job's environment, unless the program is another `seat run`.
@@ -88,9 +86,9 @@ pub(crate) struct Run {
     /// How long to keep running after a lease could not be renewed; another job may get the same seat in the meantime
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "issuer")]
     grace: Option<Duration>,
-    /// What to do when a seat is lost
-    #[arg(long, value_enum, default_value = "stop", conflicts_with = "issuer")]
-    on_loss: OnLoss,
+    /// What to do when a seat is lost [default: stop, but for a bound type only if an operator releases the seat]
+    #[arg(long, value_enum, conflicts_with = "issuer")]
+    on_loss: Option<OnLoss>,
     /// How long child processes may keep running after the program exits, before they get SIGTERM
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "5s")]
     linger: Duration,
@@ -133,19 +131,6 @@ impl Outcome {
     }
 }
 
-/// A failure, with the exit code that it has in `seat run`.
-struct RunError {
-    code: u8,
-    failure: Failure,
-    is_unknown_type: bool,
-}
-
-impl From<Failure> for RunError {
-    fn from(failure: Failure) -> RunError {
-        RunError { code: FAILED, failure, is_unknown_type: false }
-    }
-}
-
 impl Run {
     pub(crate) fn run(&self, context: &Context) -> ExitCode {
         let result = self.run_role(context);
@@ -185,7 +170,6 @@ impl Run {
         let mut request = self.options.request(None);
         request.program = self.vendor.program()?;
         request.grace = self.grace.unwrap_or_default();
-        request.notice = MAX_NOTICE;
         if request.client.is_empty() {
             request.client = default_client_name(wrapper, Path::new(&self.program[0]));
         }
@@ -201,41 +185,46 @@ impl Run {
         Ok(types.into_iter().map(for_type).collect())
     }
 
+    fn job_seats(&self, client: &Client, requests: Vec<SeatRequest>) -> JobSeats {
+        let policy =
+            Policy { on_loss: self.on_loss, requeue_on: self.requeue_on.clone(), max_requeues: self.max_requeues };
+        JobSeats::new(client.clone(), requests, policy, messages::say)
+    }
+
     /// Takes the seats. A type's name may contain `=`, so if a type is unknown, the arguments are tried as whole names.
     async fn take_seats(
         &self,
-        refused: &[u64],
+        seats: &mut JobSeats,
         client: &Client,
-        requests: &mut [SeatRequest],
+        requests: &[SeatRequest],
         cancel: &CancellationToken,
-    ) -> Result<Vec<Seat>, RunError> {
+    ) -> Result<(), RunError> {
         let has_amounts = self.name.iter().any(|text| type_and_amount(text).1.is_some());
-        let unknown = match seats::take_all_after(refused, client, requests, cancel).await {
+        let unknown = match seats.take(cancel).await {
             Err(error) if error.is_unknown_type && has_amounts => error,
             result => return result,
         };
 
+        let mut requests = requests.to_vec();
         for (request, name) in requests.iter_mut().zip(&self.name) {
             request.product = Some(name.clone());
             request.workers = self.options.request(None).workers;
         }
-        let taken = seats::take_all_after(refused, client, requests, cancel).await;
-        taken.map_err(|error| if error.is_unknown_type { unknown } else { error })
+        *seats = self.job_seats(client, requests);
+        seats.take(cancel).await.map_err(|error| if error.is_unknown_type { unknown } else { error })
     }
 
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
         let client = context.client.connect()?.with_random_start();
-        let mut requests = self.requests(wrapper)?;
+        let requests = self.requests(wrapper)?;
         let client = client.expecting_seats(&requests);
         messages::show_client_warnings();
         let mut signals = handled_signals()?;
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
         let group = processes::group_of(process::getpid());
 
-        let mut requeues = 0;
-        let mut refused = Vec::new();
+        let mut seats = self.job_seats(&client, requests.clone());
         loop {
-            let started = Instant::now();
             let cancel = CancellationToken::new();
             let mut cancelled_by = None;
             let watch_signals = async {
@@ -246,39 +235,29 @@ impl Run {
             let taken = tokio::select! {
                 biased;
                 never = watch_signals => never,
-                taken = self.take_seats(&refused, &client, &mut requests, &cancel) => taken,
+                taken = self.take_seats(&mut seats, &client, &requests, &cancel) => taken,
             };
             if let Some(signal) = cancelled_by {
-                seats::release_all(taken.unwrap_or_default()).await;
+                let _timed_out = timeout(MAX_CLEANUP_TIME, seats.release()).await;
                 return Ok(Outcome::from_signal(signal));
             }
+            taken?;
 
-            let seats = taken?;
-            let waited = started.elapsed();
-            let ids = seats.iter().map(|seat| seat.details().seat).collect();
-            let job = match Job::start(|| self.spawn(context, &seats), signals, wrapper) {
+            let input = self.mark_input();
+            let job = match Job::start(|| self.spawn(context, &seats.promised()), signals, wrapper) {
                 Ok(job) => job,
                 Err(error) => {
-                    seats::release_all(seats).await;
+                    seats.release().await;
                     let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
                     let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
                     return Err(RunError { code, ..failure.into() });
                 }
             };
-            let max = self.max_requeues;
-            let (outcome, next_signals) = self.run_job(job, &client, requests.clone(), seats, requeues < max).await;
-            let Some(next_signals) = next_signals else { return Ok(outcome) };
+            signals = match self.run_job(job, &mut seats, input).await {
+                ControlFlow::Break(outcome) => return Ok(outcome),
+                ControlFlow::Continue(signals) => signals,
+            };
 
-            signals = next_signals;
-            refused = ids;
-            requeues += 1;
-            for request in &mut requests {
-                request.wait = request.wait.map(|wait| wait.saturating_sub(waited));
-            }
-            let code = outcome.code();
-            messages::say(&format!(
-                "the program got no license (exit code {code}); queueing again ({requeues} of {max})"
-            ));
             // The program must start in the wrapper's process group again.
             if let Err(error) = process::setpgid(None, group) {
                 messages::say(&format!("warning: cannot rejoin the job's process group: {error}"));
@@ -286,8 +265,21 @@ impl Run {
         }
     }
 
+    /// Remembers the state of the program's input, if the job may be requeued.
+    fn mark_input(&self) -> Option<Input> {
+        if self.requeue_on.is_empty() {
+            return None;
+        }
+
+        let input = Input::mark(&self.program[1..]);
+        if let Err(obstacle) = input.check() {
+            messages::say(&format!("warning: the program cannot be requeued: {obstacle}"));
+        }
+        Some(input)
+    }
+
     /// Starts the program. Like `execvp`, it lets the shell run a script that has no `#!` line.
-    fn spawn(&self, context: &Context, seats: &[Seat]) -> io::Result<Pid> {
+    fn spawn(&self, context: &Context, seats: &[&Term]) -> io::Result<Pid> {
         let spawn = |command: &mut Command| {
             command.env_remove(WRAPPER_VARIABLE);
             if !is_seat_run(&self.program) {
@@ -296,7 +288,7 @@ impl Run {
                 }
             }
             command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
-            platform::spawn_program(command.envs(seats::variables(seats)))
+            platform::spawn_program(command.envs(variables(seats)))
         };
         match spawn(Command::new(&self.program[0]).args(&self.program[1..])) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
@@ -306,52 +298,53 @@ impl Run {
         }
     }
 
-    /// Holds the seats until the last process of the job has exited, then returns them. If the job is to queue again, the
-    /// result includes the signals for that wait, which are collected from the moment that the program has ended.
-    async fn run_job(
-        &self,
-        mut job: Job,
-        client: &Client,
-        requests: Vec<SeatRequest>,
-        seats: Vec<Seat>,
-        may_requeue: bool,
-    ) -> (Outcome, Option<Signals>) {
-        let notice = seats.iter().map(|seat| seats::lease(seat) / 2).fold(MAX_NOTICE, Duration::min);
-        let holder = Holder {
-            client,
-            on_loss: self.on_loss,
-            control: watch::Sender::new(Control::default()),
-            job_ended: CancellationToken::new(),
-            end: Cell::default(),
-        };
-        let mut next_signals = None;
-        let hold = join_all(requests.into_iter().zip(seats).map(|(request, seat)| holder.hold(request, seat)));
-        let run = async {
-            job.wait(holder.control.subscribe(), self.linger, notice).await;
-            match job.own_exit_code() {
-                Some(0) => holder.end.set(Some(JobEnd::Succeeded)),
-                Some(code)
-                    if may_requeue && self.requeue_on.contains(&code) && holder.control.borrow().stop_by.is_none() =>
-                {
-                    holder.end.set(Some(JobEnd::Refused));
-                    next_signals = handled_signals().ok();
-                }
-                Some(_) | None => {}
+    /// Holds the seats until the last process of the job has exited. If the job is to queue again, the result has the
+    /// signals for that wait. Otherwise, the seats are returned.
+    async fn run_job(&self, mut job: Job, seats: &mut JobSeats, input: Option<Input>) -> ControlFlow<Outcome, Signals> {
+        let notice = seats.promised().iter().map(|term| term.length / 2).fold(MAX_NOTICE, Duration::min);
+        let control = watch::Sender::new(Control::default());
+        seats.hold(&control, job.wait(control.subscribe(), self.linger, notice)).await;
+
+        // Listen before looking at the pending signals, so that none falls in between.
+        if let Some(input) = input
+            && let Ok(signals) = handled_signals()
+        {
+            job.handle_pending_signals();
+            if seats.requeue(job.own_exit_code(), || input.rewind()) {
+                return ControlFlow::Continue(signals);
             }
-            holder.job_ended.cancel();
+        }
+
+        let give_up = async {
             job.wait_for_late_signal().await;
-            sleep(MAX_RELEASE_AFTER_SIGNAL).await;
+            sleep(MAX_CLEANUP_TIME).await;
             messages::say("warning: cannot return the seat in time; it will be freed when its lease expires");
         };
         tokio::select! {
-            _ = hold => {}
-            () = run => {}
+            () = seats.release() => {}
+            () = give_up => {}
         }
-        let is_lost = holder.control.borrow().stop_by.is_some();
+
+        let is_lost = control.borrow().stop_by.is_some();
         job.handle_pending_signals();
-        let next_signals = next_signals.filter(|_| job.own_exit_code().is_some());
-        (job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT))), next_signals)
+        ControlFlow::Break(job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT))))
     }
+}
+
+/// Returns the environment variables that describe the seats to the program.
+fn variables(seats: &[&Term]) -> Vec<(&'static str, String)> {
+    let list = |value: fn(&Term) -> u64| seats.iter().map(|term| value(term).to_string()).collect::<Vec<_>>().join(" ");
+    let mut variables = vec![
+        ("QUARTERMASTER_SEAT", list(|term| term.seat.seat)),
+        ("QUARTERMASTER_WORKERS", list(|term| term.seat.workers)),
+    ];
+
+    // A feature that was licensed for one seat type must not unlock it for another.
+    let features = seats.iter().filter_map(|term| Some(term.verified.as_ref()?.features.clone()));
+    if let Some(common) = features.reduce(|common, next| &common & &next) {
+        variables.push(("QUARTERMASTER_FEATURES", Vec::from_iter(common).join("\n")));
+    }
+    variables
 }
 
 /// Splits `NAME=COUNT`. Any other text is the name of a type.

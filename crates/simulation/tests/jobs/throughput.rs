@@ -1,8 +1,9 @@
-//! Simulates a site whose jobs and desktops share a FlexNet server, with the real parser and rules at the default interval.
+//! Measures how well the rules share a busy FlexNet server between jobs and desktops. It covers days, so its jobs submit
+//! their commands directly.
 //!
 //! `scripts/soak properties site` runs it for longer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quartermaster_core::domain::command::Command;
@@ -13,74 +14,18 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, Survey};
-use quartermaster_core::domain::source::{Reading, SourceCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::{DAY_MS, START, World, system};
-use quartermaster_types::api;
 
-use crate::flexnet;
+use crate::server::{Program, Server, survey};
 
 const ISSUED: u64 = 30;
 /// The server reserves this many seats for the desktops, and as many for the jobs.
 const RESERVED: u64 = 3;
 /// The number of jobs that run or wait at any time. It exceeds the seats, so that some always wait.
 const JOBS: u64 = 40;
-const HOSTS: u64 = 16;
 /// The default of `--max-requeues`.
 const MAX_REQUEUES: u64 = 10;
-
-/// A job or a desktop.
-#[derive(Clone, Copy)]
-struct Program {
-    number: u64,
-    is_job: bool,
-    seats: u64,
-    requeues: u64,
-}
-
-impl Program {
-    fn host(self) -> String {
-        if self.is_job { format!("node{}", self.number % HOSTS) } else { format!("desk{}", self.number) }
-    }
-
-    fn line(self, state: &str) -> String {
-        let host = self.host();
-        format!("  user {host} {host}.example.com 4711 (v1.0) (a/27000 1){state} {} licenses\n", self.seats)
-    }
-}
-
-#[derive(Default)]
-struct Server {
-    holders: BTreeMap<u64, Program>,
-    queue: VecDeque<Program>,
-    /// The seats that desktops and jobs have checked out.
-    used: [u64; 2],
-}
-
-impl Server {
-    fn check_out(&mut self, program: Program) -> bool {
-        let own = usize::from(program.is_job);
-        let fits = self.used[own] + program.seats + self.used[1 - own].max(RESERVED) <= ISSUED;
-        if fits {
-            self.used[own] += program.seats;
-            self.holders.insert(program.number, program);
-        }
-        fits
-    }
-
-    fn lmstat(&self) -> String {
-        let used: u64 = self.used.iter().map(|used| RESERVED.max(*used)).sum();
-        let mut text =
-            format!("Users of sim:  (Total of {ISSUED} licenses issued;  Total of {used} licenses in use)\n");
-        text.extend(self.holders.values().map(|program| program.line(", start Mon 3/1 8:05,")));
-        text.extend(self.queue.iter().map(|program| program.line(" queued for")));
-        for (used, group) in self.used.into_iter().zip(["desktops", "cluster"]).filter(|(used, _)| *used < RESERVED) {
-            text += &format!("  {} RESERVATIONs for HOST_GROUP {group} (a/27000)\n", RESERVED - used);
-        }
-        text
-    }
-}
 
 enum Step {
     Read { is_slow: bool },
@@ -110,7 +55,7 @@ impl Site {
         let mut site = Site {
             world,
             random: fastrand::Rng::with_seed(1),
-            server: Server::default(),
+            server: Server::new(ISSUED, RESERVED),
             steps: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_number: 0,
@@ -188,7 +133,7 @@ impl Site {
             address: "10.0.0.1".into(),
             client: format!("{} job {}", job.host(), job.number).into(),
         };
-        self.submit(Command::Seat(SeatCommand::Checkout(checkout)), Some(job));
+        self.submit(Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }), Some(job));
     }
 
     /// One job in ten fails at once for its own reasons, and one in five compiles something before it checks out.
@@ -198,15 +143,6 @@ impl Site {
             0 => self.after(1_000, Step::JobExits(session, None)),
             1 | 2 => self.within(30..90, Step::JobChecksOut(session)),
             _ => self.within(1..10, Step::JobChecksOut(session)),
-        }
-    }
-
-    fn check_in(&mut self, program: Program) {
-        if self.server.holders.remove(&program.number).is_some() {
-            self.server.used[usize::from(program.is_job)] -= program.seats;
-        }
-        while self.server.queue.front().copied().is_some_and(|first| self.server.check_out(first)) {
-            self.server.queue.pop_front();
         }
     }
 
@@ -222,35 +158,7 @@ impl Site {
     }
 
     fn report(&mut self, began: u64, output: &str) {
-        let mut survey = Survey {
-            interval_ms: DEFAULT_INTERVAL_MS,
-            age_ms: self.world.now - began,
-            issued: BTreeMap::new(),
-            holders: Holders::new(),
-        };
-        let mut reading = Reading { kind: "flexnet".into(), day: None, values: Vec::new(), problem: "".into() };
-        for (name, feature) in &flexnet::parse(output).expect("a feature has a count").features {
-            reading.values.extend(feature.checked_out().map(|used| (name.into(), used)));
-            survey.issued.extend(feature.issued.map(|issued| (name.into(), issued)));
-            for holder in &feature.holders {
-                let holding = match holder.state {
-                    api::Holding::Reserved => Holding::Reserved,
-                    api::Holding::Queued => Holding::Queued,
-                    _ => Holding::CheckedOut,
-                };
-                let key = Holder { holding, name: holder.name.as_str().into(), ..Holder::default() };
-                *survey.holders.entry((name.into(), key)).or_default() += holder.seats;
-            }
-        }
-        self.submit(
-            Command::Source(SourceCommand::Survey {
-                source: "eda".into(),
-                reading,
-                verdict: None,
-                survey: Box::new(survey),
-            }),
-            None,
-        );
+        self.submit(survey(output, self.world.now - began), None);
     }
 
     fn take(&mut self, step: Step) {
@@ -268,11 +176,11 @@ impl Site {
             }
             Step::DesktopLeaves(desktop) => {
                 self.server.queue.retain(|other| other.number != desktop.number);
-                self.check_in(desktop);
+                self.server.check_in(desktop);
             }
             Step::JobChecksOut(id) => {
                 if self.server.check_out(self.jobs[&id]) {
-                    self.within(10..3_600, Step::JobExits(id, Some(Ending::Succeeded)));
+                    self.within(10..3_600, Step::JobExits(id, None));
                 } else {
                     self.refusals += 1;
                     self.after(1_000, Step::JobExits(id, Some(Ending::Refused)));
@@ -280,7 +188,7 @@ impl Site {
             }
             Step::JobExits(id, ending) => {
                 let job = self.jobs.remove(&id).expect("the job is running");
-                self.check_in(job);
+                self.server.check_in(job);
                 self.submit(Command::Seat(SeatCommand::Return { id, ending }), None);
                 if ending == Some(Ending::Refused) {
                     assert!(job.requeues < MAX_REQUEUES, "job {} has failed", job.number);
@@ -309,5 +217,5 @@ fn few_starts_are_refused_and_no_job_fails() {
     println!("{} of {} starts refused, {busy_permille} ‰ of seats busy", site.refusals, site.starts);
     let tally = site.world.ledger.state.seats.tally("sim");
     assert_eq!(tally.held + tally.waiting, JOBS, "no job has lost its place");
-    assert!(site.refusals > 0 && site.refusals * 50 < site.starts && busy_permille > 850);
+    assert!(site.refusals > 0 && site.refusals * 200 < site.starts && busy_permille > 850);
 }

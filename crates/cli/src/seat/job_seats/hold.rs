@@ -1,0 +1,182 @@
+//! Decides what happens to a running job whose seat is in doubt, or has ended.
+//!
+//! | | lease runs out | the same after a suspension, or a node says so | an operator releases it |
+//! |---|---|---|---|
+//! | licensed, or `--on-loss stop` | stop | pause, and get a seat again | stop |
+//! | bound | run on | run on, as outside use | stop |
+//! | `--on-loss continue` | run on | run on, and queue again unless it is bound | the same |
+
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use quartermaster_client::supervised::{End, Stopwatch, Term};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::take::Wait;
+use super::{Control, Holder, MAX_NOTICE, OnLoss, Slot, any_change};
+
+/// Maximum interval between two checks of whether this process was suspended.
+const MAX_TICK: Duration = Duration::from_secs(1);
+
+/// A seat that a job can no longer run on.
+enum Trouble {
+    /// The job had no chance to renew it, or a node has confirmed that it has expired.
+    Recoverable(Term),
+    Final(Term),
+}
+
+/// Returns the time until the job must be told to stop.
+fn time_until_notice(term: &Term) -> Duration {
+    term.time_left().saturating_sub(MAX_NOTICE.min(term.length / 10))
+}
+
+/// `resumed` is the end of the last suspension.
+fn trouble(term: &Term, resumed: Option<Instant>) -> Option<Trouble> {
+    match term.end {
+        Some(End::Released) => Some(Trouble::Final(term.clone())),
+        Some(End::Expired) => Some(Trouble::Recoverable(term.clone())),
+        None if !time_until_notice(term).is_zero() => None,
+        // A new renewal only helps if the lease is old, and not if the license is about to end.
+        None if resumed.is_some_and(|at| at >= term.age.started) && term.age.elapsed() > term.length / 2 => {
+            Some(Trouble::Recoverable(term.clone()))
+        }
+        None => Some(Trouble::Final(term.clone())),
+    }
+}
+
+impl Holder {
+    /// Watches the seats until the job has `ended`, or has been told to stop.
+    pub(super) async fn keep(&self, slots: &mut [Slot], control: &watch::Sender<Control>, ended: &CancellationToken) {
+        // The vendor's server enforces a bound type, so stopping its job would protect nothing.
+        let (mut enforced, others): (Vec<&mut Slot>, Vec<&mut Slot>) = slots
+            .iter_mut()
+            .partition(|slot| self.policy.on_loss.map_or(!slot.is_bound(), |on_loss| on_loss == OnLoss::Stop));
+
+        let tolerated = join_all(others.into_iter().map(|slot| self.tolerate(slot, control, ended)));
+        join(self.enforce(&mut enforced, control, ended), tolerated).await;
+    }
+
+    /// Lets the job run only while it has all of these seats.
+    async fn enforce(&self, slots: &mut [&mut Slot], control: &watch::Sender<Control>, ended: &CancellationToken) {
+        while let Some(trouble) = ended.run_until_cancelled(self.wait_for_trouble(slots)).await {
+            let term = match trouble {
+                Trouble::Final(term) => return self.stop(control, &term, &term.loss_reason().to_string()),
+                Trouble::Recoverable(term) => term,
+            };
+
+            control.send_modify(|control| control.is_paused = true);
+            self.say(&format!("the lease of seat {} has run out; the program is paused", term.seat.seat));
+            // A machine that has just woken up may not have its network back, so even a job without `--wait` gets time.
+            let result = self.fill(slots, Wait::new(self.wait, term.max_age()), ended).await;
+            match &result {
+                Ok(()) => self.say_holding(slots),
+                Err(_) if ended.is_cancelled() => {}
+                Err(error) => self.stop(control, &term, &format!("cannot replace the seat: {}", error.failure.message)),
+            }
+
+            control.send_modify(|control| control.is_paused = false);
+            if result.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn wait_for_trouble(&self, slots: &mut [&mut Slot]) -> Trouble {
+        if slots.is_empty() {
+            return std::future::pending().await;
+        }
+
+        let mut resumed = None;
+        let mut tick = MAX_TICK;
+        let mut since_last_check = Stopwatch::start(&self.client);
+        loop {
+            // A late timer reveals SIGSTOP, a frozen cgroup and sleep alike. A gap of three ticks is too short to cost a
+            // seat, which is renewed after a third of its lease.
+            if std::mem::replace(&mut since_last_check, Stopwatch::start(&self.client)).elapsed() > 3 * tick {
+                resumed = Some(Instant::now());
+            }
+
+            let mut pause = MAX_TICK;
+            for term in slots.iter().filter_map(|slot| slot.term()) {
+                self.warn_of_overuse(&term);
+                if let Some(trouble) = trouble(&term, resumed) {
+                    return trouble;
+                }
+                tick = tick.min(term.length / 10);
+                pause = pause.min(tick).min(time_until_notice(&term));
+            }
+            let _timed_out = timeout(pause, any_change(slots)).await;
+        }
+    }
+
+    /// Watches a seat that the job can run without.
+    async fn tolerate(&self, slot: &mut Slot, control: &watch::Sender<Control>, ended: &CancellationToken) {
+        let slots = &mut [slot];
+        while let Some(term) = ended.run_until_cancelled(self.wait_for_end(slots)).await {
+            let loss = term.loss_reason();
+            if term.end == Some(End::Released) && self.policy.on_loss.is_none() {
+                return self.stop(control, &term, &loss.to_string());
+            }
+            // The next reading counts the program's own checkout, so another seat would count it twice.
+            if slots[0].is_bound() {
+                return self.say(&format!("warning: {loss}; the program keeps running outside the queue"));
+            }
+
+            self.say(&format!("warning: {loss}; the program keeps running"));
+            slots[0].seat = None;
+            match self.fill(slots, Wait::new(Some(Duration::MAX), Duration::MAX), ended).await {
+                Ok(()) => self.say_holding(slots),
+                Err(_) if ended.is_cancelled() => return,
+                Err(error) => {
+                    return self
+                        .say(&format!("warning: the program is running without a seat: {}", error.failure.message));
+                }
+            }
+        }
+    }
+
+    /// Waits until a node says that a seat has ended. After an outage, the cluster still has it.
+    async fn wait_for_end(&self, slots: &mut [&mut Slot]) -> Term {
+        let mut was_overdue = false;
+        loop {
+            for term in slots.iter().filter_map(|slot| slot.term()) {
+                self.warn_of_overuse(&term);
+                if term.end.is_some() {
+                    return term.clone();
+                }
+
+                let is_overdue = term.time_left().is_zero();
+                let id = term.seat.seat;
+                match (std::mem::replace(&mut was_overdue, is_overdue), is_overdue) {
+                    (false, true) => {
+                        self.say(&format!("warning: no node has renewed seat {id}; the program keeps running"))
+                    }
+                    (true, false) => self.say(&format!("seat {id} has been renewed")),
+                    _ => {}
+                }
+            }
+            any_change(slots).await;
+        }
+    }
+
+    /// Tells the job to stop. It may use its seats until it is dead, so they are not returned yet.
+    fn stop(&self, control: &watch::Sender<Control>, term: &Term, cause: &str) {
+        let stop_by = (Instant::now() + term.time_left()).into_std();
+        control.send_modify(|control| control.stop_by = Some(control.stop_by.unwrap_or(stop_by).min(stop_by)));
+        self.say(&format!("error: {cause}; stopping the program"));
+    }
+
+    fn say_holding(&self, slots: &[&mut Slot]) {
+        for term in slots.iter().filter_map(|slot| slot.term()) {
+            self.say(&format!("the program now holds seat {}", term.seat.seat));
+        }
+    }
+
+    fn warn_of_overuse(&self, Term { seat, .. }: &Term) {
+        if seat.unlicensed_seats.is_some() && self.overused.borrow_mut().insert(seat.product.clone()) {
+            self.say(&format!("warning: more seats of {} are in use than the licenses allow", seat.product));
+        }
+    }
+}

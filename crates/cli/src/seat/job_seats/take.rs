@@ -1,0 +1,185 @@
+//! Takes seats, both before a job starts and in place of those that it has lost.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quartermaster_client::supervised::{End, SupervisedSeat, Supervision, Term};
+use quartermaster_client::{JobEnd, LossReason, SeatError, SeatRequest, TIMEOUT};
+use quartermaster_types::api::Refusal;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{FAILED, Holder, NO_SEAT, OnLoss, RunError, Slot, any_change};
+use crate::seat::take::failure;
+
+/// A bound seat is checked again if the last news about it is older than this when the program is about to start.
+const MAX_GRANT_AGE: Duration = Duration::from_secs(10);
+
+/// The time that taking seats may take.
+#[derive(Clone, Copy)]
+pub(super) struct Wait {
+    started: Instant,
+    for_seats: Option<Duration>,
+    /// The time to wait for an unavailable cluster, if the job does not wait for seats.
+    for_cluster: Duration,
+}
+
+impl Wait {
+    pub(super) fn new(for_seats: Option<Duration>, for_cluster: Duration) -> Wait {
+        Wait { started: Instant::now(), for_seats, for_cluster }
+    }
+
+    fn left(self) -> Duration {
+        self.for_seats.unwrap_or(self.for_cluster).saturating_sub(self.started.elapsed())
+    }
+}
+
+/// Whether a job can run on the seat in a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Readiness {
+    Ready,
+    /// The last news is too old to rely on.
+    Unconfirmed,
+    Missing,
+    /// A reading since the grant has shown that the license server has no room.
+    Contradicted,
+    Released,
+}
+
+impl Slot {
+    fn readiness(&self) -> Readiness {
+        let Some(term) = self.term() else { return Readiness::Missing };
+        let needs_checkout = term.seat.bound && self.promised.is_none();
+        let max_age = if needs_checkout { MAX_GRANT_AGE.min(term.length / 2) } else { term.length / 2 };
+        match term.end {
+            Some(End::Released) => Readiness::Released,
+            Some(End::Expired) => Readiness::Missing,
+            None if term.age.elapsed() > max_age || term.time_left().is_zero() => Readiness::Unconfirmed,
+            None if needs_checkout && term.seat.overcommitted => Readiness::Contradicted,
+            None => Readiness::Ready,
+        }
+    }
+
+    fn next_request(&self, wait: Wait) -> SeatRequest {
+        let mut request = self.request.clone();
+        // A running program holds its bound seat at the server, so it would wait for itself.
+        request.wait = if wait.for_seats.is_some() && !self.is_bound() { Some(wait.left()) } else { None };
+        if let Some(Term { seat, .. }) = &self.promised {
+            request.product = Some(seat.product.clone());
+            request.workers = Some(seat.workers);
+            request.all_workers = true;
+        }
+        request
+    }
+
+    /// Returns true if the seat has all features that the program was told about when it started.
+    fn keeps_promise(&self) -> bool {
+        let Some(promised) = self.promised.as_ref().and_then(|term| term.verified.as_ref()) else { return true };
+        self.term()
+            .is_some_and(|term| term.verified.as_ref().is_some_and(|now| now.features.is_superset(&promised.features)))
+    }
+}
+
+impl Holder {
+    /// Waits until every slot has a seat that the job can run on. After a failure, some may still have one.
+    pub(super) async fn fill(
+        &self,
+        slots: &mut [&mut Slot],
+        wait: Wait,
+        cancel: &CancellationToken,
+    ) -> Result<(), RunError> {
+        let mut unconfirmed_since = None;
+        while !cancel.is_cancelled() {
+            let all: Vec<Readiness> = slots.iter().map(|slot| slot.readiness()).collect();
+            if all.contains(&Readiness::Released) {
+                return Err(RunError::no_seat(LossReason::Released.to_string()));
+            }
+            if let Some(index) = all.iter().position(|one| matches!(one, Readiness::Missing | Readiness::Contradicted))
+            {
+                Box::pin(self.take_slot(slots, index, wait, cancel)).await?;
+                unconfirmed_since = None;
+                continue;
+            }
+            if !all.contains(&Readiness::Unconfirmed) {
+                return Ok(());
+            }
+
+            for (slot, _) in slots.iter().zip(all).filter(|(_, one)| *one == Readiness::Unconfirmed) {
+                slot.seat.iter().for_each(SupervisedSeat::hurry);
+            }
+            // Even a job that does not wait gets the time for one request.
+            let for_request = TIMEOUT.saturating_sub(unconfirmed_since.get_or_insert_with(Instant::now).elapsed());
+            if timeout(wait.left().max(for_request), cancel.run_until_cancelled(any_change(slots))).await.is_err() {
+                return Err(RunError::no_seat(LossReason::NotRenewed.to_string()));
+            }
+        }
+        Err(cancelled())
+    }
+
+    /// Takes a seat for one slot. Returns early, without one, if an earlier slot loses its seat.
+    async fn take_slot(
+        &self,
+        slots: &mut [&mut Slot],
+        index: usize,
+        wait: Wait,
+        cancel: &CancellationToken,
+    ) -> Result<(), RunError> {
+        let prefix = match &slots[index].request.product {
+            Some(name) if slots.len() > 1 => format!("{name}: "),
+            _ => String::new(),
+        };
+        if slots[index].promised.is_none() && slots[index].seat.is_some() {
+            let cause =
+                if slots[index].end().is_some() { "its lease has expired" } else { "the license server is full" };
+            self.say(&format!("warning: {prefix}the seat is lost, because {cause}; starting over"));
+        }
+
+        // Waiting for this type while holding later ones could deadlock.
+        let (earlier, rest) = slots.split_at_mut(index);
+        give_back(rest, wait).await?;
+
+        let earlier_loss = async {
+            while earlier.iter().all(|slot| slot.end().is_none()) {
+                any_change(earlier).await;
+            }
+        };
+        let give_up = async { _ = cancel.run_until_cancelled(earlier_loss).await };
+        let progress = |text: &str| self.say(&format!("{prefix}{text}"));
+        let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
+
+        let slot = &mut rest[0];
+        match SupervisedSeat::take(&self.client, slot.next_request(wait), supervision, give_up, progress).await {
+            Ok(seat) => slot.seat = Some(seat),
+            Err(SeatError::Cancelled) => return Ok(()),
+            Err(error) => return Err(run_error(error, &prefix)),
+        }
+        if !slot.keeps_promise() {
+            return Err(RunError::no_seat("the available seat lacks features that the program was started with"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns seats that the job is about to ask for again, so that it keeps its places in the queues of bound types. It
+/// insists, because the job would otherwise hold two seats.
+pub(super) async fn give_back(slots: &mut [&mut Slot], wait: Wait) -> Result<(), RunError> {
+    let seats = slots.iter_mut().filter_map(|slot| slot.seat.take());
+    for result in join_all(seats.map(|seat| seat.release(Some(JobEnd::Refused), wait.left()))).await {
+        result.map_err(|error| run_error(error.into(), ""))?;
+    }
+    Ok(())
+}
+
+pub(super) fn cancelled() -> RunError {
+    run_error(SeatError::Cancelled, "")
+}
+
+fn run_error(error: SeatError, prefix: &str) -> RunError {
+    let code = if error.is_temporary() { NO_SEAT } else { FAILED };
+    let is_unknown_type =
+        matches!(&error, SeatError::Client(error) if matches!(error.refusal(), Some(Refusal::NoSuchSeatType { .. })));
+
+    let mut failure = failure(error);
+    failure.message.insert_str(0, prefix);
+    RunError { code, failure, is_unknown_type }
+}

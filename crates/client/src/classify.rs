@@ -1,0 +1,144 @@
+//! Decides what an attempt proves. A proxy can respond with any status, before or after it has forwarded a request, so only
+//! a node's response says what became of it.
+
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
+use serde::Deserialize;
+
+use crate::environment::Failure;
+use crate::{ApiError, ClientError, Request};
+
+/// The nodes of every release add this header to the responses of their APIs.
+const NODE_HEADER: &str = "quartermaster-request-id";
+/// The refusals that a node does not store under the idempotency key, because they are not about the request itself.
+const UNSTORED_REFUSALS: [&str; 5] =
+    ["credential_stale", "not_allowed", "account_limit", "rule_broken", "cluster_state"];
+/// The errors of a node that did not receive the whole request.
+const TRANSFER_ERRORS: [&str; 2] = ["too_slow", "cut_off"];
+
+/// A response, from whoever sent it.
+pub(crate) struct Response {
+    pub(crate) address: String,
+    pub(crate) status: u16,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+    /// For a download, the response whose body has not been read yet.
+    pub(crate) unread: Option<Box<reqwest::Response>>,
+}
+
+/// What is known about a request after one attempt.
+pub(crate) enum Verdict {
+    /// A node has served it.
+    Done(Response),
+    /// A node has refused it. If the refusal `is_stored`, it also holds for every other attempt with the same key.
+    Refused { error: ClientError, is_stored: bool },
+    /// It was certainly not sent.
+    NotSent(Failure),
+    /// A node cannot serve it now, and has not applied it.
+    NotServed { why: String, retry_after: Option<Duration> },
+    /// It may have been applied. A `foreign` response is one that no node is known to have sent.
+    Unknown { why: String, foreign: Option<Response> },
+}
+
+/// Classifies the result of an attempt.
+pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> Verdict {
+    let response = match result {
+        Ok(response) => response,
+        Err(Failure::Interrupted(why) | Failure::TooLarge(why)) => return Verdict::Unknown { why, foreign: None },
+        Err(failure) => return Verdict::NotSent(failure),
+    };
+
+    // Health checks and metrics are not part of an API, and so lack the header.
+    let is_probe = !request.is_native() && (response.is_success() || response.status == 503);
+    let ErrorBody { error, done } = response.error_body();
+    let has_node_body = !error.code.is_empty() && done.is_some();
+    if !(response.has_node_header() || has_node_body || is_probe) {
+        return Verdict::Unknown { why: response.describe_foreign(), foreign: Some(response) };
+    }
+    if response.is_success() {
+        return Verdict::Done(response);
+    }
+
+    let retry_after = response.retry_after();
+    let status = response.status;
+    if status >= 500 || TRANSFER_ERRORS.contains(&error.code.as_str()) {
+        let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
+        if request.is_read() || done.as_deref() == Some("no") {
+            return Verdict::NotServed { why, retry_after };
+        }
+        return Verdict::Unknown { why, foreign: None };
+    }
+
+    let is_stored = response.headers.contains_key("quartermaster-record")
+        && error.refusal().is_some()
+        && !UNSTORED_REFUSALS.contains(&error.code.as_str());
+    let error = ClientError::Refused { node: response.address, status, error: Box::new(error), retry_after };
+    Verdict::Refused { error, is_stored }
+}
+
+#[derive(Default, Deserialize)]
+struct ErrorBody {
+    #[serde(flatten)]
+    error: ApiError,
+    /// Every release sends this field, which the similar errors of API gateways lack.
+    done: Option<String>,
+}
+
+impl Response {
+    pub(crate) fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    pub(crate) fn has_node_header(&self) -> bool {
+        self.headers.contains_key(NODE_HEADER)
+    }
+
+    /// Parses the `Retry-After` header, which nodes always send in seconds and never as a date.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        let seconds: u32 = self.headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok()?;
+        Some(Duration::from_secs(seconds.into()))
+    }
+
+    pub(crate) fn date(&self) -> Option<SystemTime> {
+        httpdate::parse_http_date(self.headers.get(DATE)?.to_str().ok()?).ok()
+    }
+
+    /// Returns the error for a foreign response. It has no code, so that nobody takes it for a node's.
+    pub(crate) fn into_foreign_error(self) -> ClientError {
+        let error = Box::new(ApiError { message: self.describe_foreign(), ..ApiError::default() });
+        ClientError::Refused { retry_after: self.retry_after(), node: self.address, status: self.status, error }
+    }
+
+    fn describe_foreign(&self) -> String {
+        let status = self.status;
+        match self.error_body().error.message.as_str() {
+            "" => format!("HTTP status {status}, not from a node's API"),
+            message => format!("{message} (HTTP status {status}, not from a node's API)"),
+        }
+    }
+
+    fn error_body(&self) -> ErrorBody {
+        #[derive(Deserialize)]
+        struct Envelope {
+            error: ErrorBody,
+        }
+
+        if self.is_success() {
+            return ErrorBody::default();
+        }
+        if let Ok(Envelope { error }) = serde_json::from_slice(&self.body) {
+            return error;
+        }
+        let message = plain_message(&self.body).unwrap_or_default().to_owned();
+        ErrorBody { error: ApiError { message, ..ApiError::default() }, done: None }
+    }
+}
+
+/// Returns the body if it is one short line of plain text, such as a node's response to plain HTTP on its TLS port.
+fn plain_message(body: &[u8]) -> Option<&str> {
+    const MAX_BYTES: usize = 200;
+    let text = std::str::from_utf8(body).ok()?.trim();
+    (text.len() <= MAX_BYTES && !text.starts_with(['<', '{']) && !text.contains(char::is_control)).then_some(text)
+}

@@ -1,0 +1,46 @@
+//! Lets a long-running program outlive the token or password that it started with.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::send::Delivered;
+use crate::{Client, ClientError, Credential, Inner, Request, check_encrypted};
+
+pub(crate) struct CredentialSource {
+    current: Mutex<Credential>,
+    read: Box<dyn Fn() -> Option<Credential> + Send + Sync>,
+}
+
+impl CredentialSource {
+    fn current(&self) -> MutexGuard<'_, Credential> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) async fn deliver(
+        &self,
+        client: &Client,
+        request: &Request,
+        maybe_done: &mut bool,
+    ) -> Result<Delivered, ClientError> {
+        let used = self.current().clone();
+        let rejection = match client.with_credential(used.clone()).try_nodes(request, maybe_done).await {
+            Err(error) if error.node_status() == Some(401) => error,
+            result => return result,
+        };
+
+        // Repeating a wrong password would only bring a lockout closer.
+        let Some(fresh) = (self.read)().filter(|fresh| *fresh != used) else { return Err(rejection) };
+        check_encrypted(&client.inner.nodes)?;
+        self.current().clone_from(&fresh);
+        client.with_credential(fresh).try_nodes(request, maybe_done).await
+    }
+}
+
+impl Client {
+    /// The same client, which calls `read` when a node rejects its credential. If that returns a different one, the client
+    /// repeats the request with it, and uses it from then on.
+    #[must_use]
+    pub fn with_credential_source(self, read: impl Fn() -> Option<Credential> + Send + Sync + 'static) -> Client {
+        let source = CredentialSource { current: Mutex::new(self.inner.credential.clone()), read: Box::new(read) };
+        self.with_inner(Inner { credential_source: Some(Arc::new(source)), ..Inner::clone(&self.inner) })
+    }
+}

@@ -1,0 +1,107 @@
+//! What a client knows about its seat, and how long its own clocks say that the seat is safe.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use tokio::time::Instant;
+
+use super::LossReason;
+use super::checkout::FOREVER;
+use crate::types::Seat;
+use crate::{Client, ProofError, Verified};
+
+/// Maximum allowance for clock drift and a late timer.
+const MAX_MARGIN: Duration = Duration::from_secs(1);
+/// A response's date is rounded down to a second, and a server reuses it for another one.
+const DATE_PRECISION: Duration = Duration::from_secs(2);
+
+/// Measures time on two clocks, because the monotonic one stops while the machine sleeps, and the other can be set back.
+#[derive(Debug, Clone)]
+pub struct Stopwatch {
+    client: Client,
+    /// The start on the monotonic clock.
+    pub started: Instant,
+    started_on_wall: SystemTime,
+}
+
+impl Stopwatch {
+    /// Starts a stopwatch on the clocks of a client.
+    #[must_use]
+    pub fn start(client: &Client) -> Stopwatch {
+        Stopwatch { client: client.clone(), started: Instant::now(), started_on_wall: client.wall_clock() }
+    }
+
+    /// Returns the longer of the two times.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        self.started.elapsed().max(self.client.wall_clock().duration_since(self.started_on_wall).unwrap_or_default())
+    }
+
+    /// Returns why a node says that a seat or queue entry has ended. Nodes do not name the cause, but it can only be an
+    /// operator if no clock has reached the end of a lease that began at this start, and was `safe_for` so long.
+    pub(super) fn cause_of_end(&self, seat: &Seat, safe_for: Duration) -> End {
+        // Both clocks of a paused virtual machine can stand still, so the node's counts too.
+        let ends = seat.ends.map(|ends| UNIX_EPOCH + Duration::from_millis(ends.millis()));
+        let node_time = self.client.contact().node_time;
+        let is_due_on_node = node_time.zip(ends).is_some_and(|(now, ends)| now + DATE_PRECISION >= ends);
+        if is_due_on_node || self.elapsed() >= safe_for { End::Expired } else { End::Released }
+    }
+}
+
+/// The reason why a node no longer has a seat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum End {
+    /// Its lease may have expired, or the cluster was restored from a backup that lacks it.
+    Expired,
+    /// An operator has released it, or has taken away its user's access.
+    Released,
+}
+
+/// The state of a seat since its last renewal.
+#[derive(Debug, Clone)]
+pub struct Term {
+    /// The node's last description of the seat.
+    pub seat: Seat,
+    /// Runs since the last renewal was sent. The cluster's lease starts no earlier.
+    pub age: Stopwatch,
+    /// The length of the lease.
+    pub length: Duration,
+    /// The last valid proof, if the seat belongs to a licensed program.
+    pub verified: Option<Verified>,
+    /// Set once a node has said that the seat has ended.
+    pub end: Option<End>,
+    pub(super) grace: Duration,
+    /// The reason why later proofs were rejected.
+    pub(super) rejection: Option<ProofError>,
+}
+
+impl Term {
+    pub(super) fn margin(&self) -> Duration {
+        (self.length / 20).min(MAX_MARGIN)
+    }
+
+    /// Returns the age at which the work must have stopped.
+    #[must_use]
+    pub fn max_age(&self) -> Duration {
+        let with_grace = self.length + self.grace.min(FOREVER);
+        let allowed = self.verified.as_ref().map_or(with_grace, |verified| verified.valid_for.min(FOREVER));
+        allowed.saturating_sub(self.margin())
+    }
+
+    /// Returns the time until the work must have stopped.
+    #[must_use]
+    pub fn time_left(&self) -> Duration {
+        self.max_age().saturating_sub(self.age.elapsed())
+    }
+
+    /// Returns the reason why the seat is lost, if it has ended or has no time left.
+    #[must_use]
+    pub fn loss_reason(&self) -> LossReason {
+        if self.end == Some(End::Released) {
+            return LossReason::Released;
+        }
+
+        let expired = self.verified.as_ref().filter(|last| last.ends_with_license).and_then(|last| last.expires);
+        let error = expired.map(|at| ProofError::Expired { at }).or_else(|| self.rejection.clone());
+        error.map_or(LossReason::NotRenewed, LossReason::Unlicensed)
+    }
+}

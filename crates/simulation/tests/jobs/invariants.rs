@@ -1,0 +1,114 @@
+//! What `docs/guarantees.md` promises about jobs. The numbers come from the manual, and times are in seconds.
+
+use quartermaster_cli::job_seats::{OnLoss, RunError};
+use quartermaster_core::domain::state::State;
+
+use crate::job::{Job, NOTICE};
+use crate::plan::BOUND;
+use crate::server::Server;
+
+const LEASE: u64 = 15 * 60;
+/// A client counts its lease from the first attempt of a request, which can be this long before the one that succeeds.
+const REQUEST_TIMEOUT: u64 = 15;
+/// The second that a client keeps for clock drift, and one step of the simulation.
+const MARGIN: u64 = 2;
+/// A job can start without having heard of the readings of this last period.
+const MAX_GRANT_AGE: u64 = 10;
+const MAX_ORPHAN_UPTIME: u64 = 3 * 60;
+
+/// A reading that has reached the cluster.
+pub(crate) struct Reading {
+    pub(crate) at: u64,
+    pub(crate) desktops_hold_all: bool,
+}
+
+impl Job {
+    /// Returns the types without whose seats the program must not run.
+    pub(crate) fn enforced_types(&self) -> impl Iterator<Item = &str> {
+        self.plan.types.iter().copied().filter(|seat_type| match self.plan.on_loss {
+            None => *seat_type != BOUND,
+            Some(on_loss) => on_loss == OnLoss::Stop,
+        })
+    }
+
+    /// Checks that there is a reason to stop the program.
+    pub(crate) fn check_stop(&self, now: u64) {
+        if self.facts.was_released && self.plan.on_loss != Some(OnLoss::Continue) {
+            return;
+        }
+        assert!(self.enforced_types().next().is_some(), "a job that needs no lease was stopped");
+
+        let has_run_out = |seat_type: &&str| {
+            now + NOTICE + REQUEST_TIMEOUT + MARGIN >= self.facts.renewed[*seat_type] + LEASE + self.plan.grace
+        };
+        let lost: Vec<&str> =
+            self.enforced_types().filter(|name| self.granted(name).is_none() || has_run_out(name)).collect();
+        assert!(!lost.is_empty(), "a job was stopped although it has its seats");
+
+        if let Some((frozen, wait)) = self.facts.last_frozen.zip(self.plan.wait)
+            && lost.iter().all(|seat_type| *seat_type != BOUND && frozen > self.facts.renewed[*seat_type])
+        {
+            assert!(now >= frozen + wait, "a suspended job was stopped instead of waiting");
+        }
+    }
+
+    /// Checks that a working program has its seats. The cluster never grants one twice.
+    pub(crate) fn check_working(&self) {
+        // The manual allows an overlap with a grace period, and until the heartbeat after an operator's release.
+        if self.plan.grace == 0 && !self.facts.was_released {
+            assert!(self.enforced_types().all(|name| self.granted(name).is_some()), "a job runs without its seat");
+        }
+    }
+
+    /// Checks that there is a reason to give up before the program has started.
+    pub(crate) fn check_failure(&self, error: &RunError, now: u64) {
+        let has_timed_out = now + MARGIN >= self.plan.submitted + self.plan.wait.unwrap_or(0);
+        let has_wrong_address = !self.facts.has_met_node && error.failure.message.contains("not from a node");
+        let was_told = self.supervisor.cancel.is_cancelled() || self.facts.was_released;
+        assert!(has_timed_out || has_wrong_address || was_told, "a waiting job has failed: {}", error.failure.message);
+    }
+
+    /// Checks that the readings since a grant have not all shown that its seat is gone.
+    pub(crate) fn check_start(&self, readings: &[Reading], now: u64) {
+        let Some(granted) = self.granted(BOUND) else { return };
+        let first_full = readings.iter().rev().take_while(|reading| reading.desktops_hold_all).last();
+        let is_contradicted =
+            first_full.is_some_and(|full| granted < full.at && full.at + MAX_GRANT_AGE + MARGIN < now);
+        assert!(!is_contradicted, "a job has started on a contradicted grant");
+    }
+
+    /// Checks that a job that the server has refused has lost a race of its own.
+    pub(crate) fn check_refusal(&self) {
+        assert!(self.plan.wait.is_none() || !self.facts.was_granted_in_doubt, "a job got a seat that was not free");
+    }
+
+    /// Checks a new session or queue entry.
+    pub(crate) fn check_claim(&self, seat_type: &str) {
+        let count = self.facts.claims.values().filter(|claim| claim.seat_type == seat_type).count();
+        assert_eq!(count, 1, "a job has two seats for one request");
+    }
+
+    /// Counts a second of the cluster's uptime after the job was killed.
+    pub(crate) fn check_orphans(&mut self) {
+        for claim in self.facts.claims.values_mut().filter(|claim| claim.seat_type == BOUND && claim.granted.is_some())
+        {
+            claim.orphaned_for += 1;
+            let needs_long_lease = self.plan.on_loss == Some(OnLoss::Stop);
+            assert!(needs_long_lease || claim.orphaned_for <= MAX_ORPHAN_UPTIME, "a killed job keeps its bound seat");
+        }
+    }
+}
+
+/// Checks that the cluster counts every job and desktop once, directly after a reading.
+pub(crate) fn check_count(state: &State, server: &Server, jobs: &[Job]) {
+    let mut expected = server.used[0];
+    for job in jobs {
+        let is_listed = server.holders.contains_key(&job.program.number);
+        let is_queued = job.facts.claims.values().any(|claim| claim.seat_type == BOUND && claim.granted.is_none());
+        assert!(!(is_listed && is_queued), "a job waits for the seat that it holds itself");
+        expected += u64::from(is_listed || job.granted(BOUND).is_some());
+    }
+
+    let count = state.seats.bindings.types[BOUND].count.expect("there is a reading");
+    assert_eq!(state.seats.tally(BOUND).workers + count.outside, expected, "a job is not counted exactly once");
+}

@@ -1,0 +1,328 @@
+//! Carries out a plan, second by second.
+
+use std::sync::{Arc, Mutex};
+
+use quartermaster_client::{Credential, Secret};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::engine::record::{Outcome, Record};
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_replica::Page;
+use quartermaster_simulation::{Cluster, Path};
+use quartermaster_testkit::world::{self, START};
+use tokio::runtime::Runtime;
+
+use crate::host::{Host, paused_runtime};
+use crate::invariants::{Reading, check_count};
+use crate::job::{Claim, Job};
+use crate::plan::{BOUND, Incident, LICENSED, LONG_WAIT, Plan};
+use crate::server::{Program, Server, survey};
+
+const USER: &str = "batch";
+/// Desktops are numbered after the jobs.
+const FIRST_DESKTOP: u64 = 100;
+
+pub(crate) struct Site {
+    plan: Plan,
+    /// Seconds since the start.
+    now: u64,
+    cluster: Arc<Cluster>,
+    /// Serves the requests that arrive late.
+    runtime: Runtime,
+    /// The id and the text of the token in the jobs' file.
+    token_file: Arc<Mutex<(u64, String)>>,
+    server: Server,
+    jobs: Vec<Job>,
+    /// The incidents that are going on.
+    incidents: Vec<Incident>,
+    readings: Vec<Reading>,
+    /// True if the last session to end since the last reading has freed no seat at the server.
+    is_in_doubt: bool,
+    journal_position: u64,
+    trace: Vec<String>,
+}
+
+impl Drop for Site {
+    #[expect(clippy::print_stdout, reason = "the trace explains a failed test")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            println!("{}\nfailed at {}", self.trace.join("\n"), self.now);
+        }
+    }
+}
+
+impl Site {
+    pub(crate) fn new(seed: u64) -> Site {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let plan = Plan::new(&mut random);
+
+        let cluster = Cluster::new(NEWEST_RULES);
+        cluster.create_user(USER, "seat_holder");
+        for name in LICENSED {
+            let license = Box::new(world::seats(name, name, plan.licensed, 0));
+            cluster.run(Command::InstallLicense { license, replaced: None });
+        }
+        let binding = Binding { source: "eda".into(), feature: "sim".into(), spare: plan.spare };
+        cluster.run(Command::Seat(SeatCommand::Bind { seat_type: BOUND.into(), binding, reservations: None }));
+
+        let mut jobs = Vec::new();
+        for (number, job) in (0..).zip(&plan.jobs) {
+            let path = Path::new(&cluster, random.u64(..));
+            path.set_fault_percent(plan.fault_percent);
+            jobs.push(Job::new(number, job.clone(), path));
+        }
+
+        Site {
+            now: 0,
+            runtime: paused_runtime(),
+            token_file: Arc::new(Mutex::new(cluster.create_token(USER))),
+            server: Server::new(plan.issued, 0),
+            jobs,
+            incidents: Vec::new(),
+            readings: Vec::new(),
+            is_in_doubt: false,
+            journal_position: 0,
+            trace: vec![format!("seed {seed}: {plan:?}")],
+            cluster,
+            plan,
+        }
+    }
+
+    /// Runs until all jobs have ended, and returns the trace.
+    pub(crate) fn run(mut self) -> Vec<String> {
+        while self.jobs.iter().any(|job| self.is_unfinished(job)) {
+            assert!(self.now < LONG_WAIT, "the jobs never end");
+            self.cluster.advance_to(START + self.now * 1_000);
+            self.change_incidents();
+            self.deliver_late_requests();
+            self.read_journal();
+            self.read_server();
+
+            for index in 0..self.jobs.len() {
+                self.step_job(index);
+            }
+            self.now += 1;
+        }
+        std::mem::take(&mut self.trace)
+    }
+
+    fn is_unfinished(&self, job: &Job) -> bool {
+        self.now <= job.plan.submitted || job.host.is_some() || (job.facts.was_killed && job.granted(BOUND).is_some())
+    }
+
+    fn deliver_late_requests(&self) {
+        let _context = self.runtime.enter();
+        for job in &self.jobs {
+            job.path.deliver_late_requests();
+        }
+    }
+
+    fn change_incidents(&mut self) {
+        let now = self.now;
+        if !self.plan.episodes.iter().any(|episode| episode.from == now || episode.until == now) {
+            return;
+        }
+
+        let current = self.plan.episodes.iter().filter(|episode| (episode.from..episode.until).contains(&now));
+        self.incidents = current.map(|episode| episode.incident).collect();
+        self.trace.push(format!("{now} {:?}", self.incidents));
+
+        if self.incidents.iter().any(|incident| matches!(incident, Incident::Outage)) {
+            self.cluster.stop();
+        } else {
+            self.cluster.start();
+        }
+        for (index, job) in self.jobs.iter().enumerate() {
+            let faults = self.incidents.iter().find_map(|incident| match *incident {
+                Incident::Path { job, fault, is_total } if job.is_none_or(|job| job == index) => {
+                    Some(if is_total { [Some(fault); 3] } else { [Some(fault), None, None] })
+                }
+                _ => None,
+            });
+            job.path.set_lasting_faults(faults.unwrap_or_default());
+        }
+
+        self.read_journal();
+        for episode in self.plan.episodes.clone().iter().filter(|episode| episode.from == now) {
+            self.begin(episode.incident);
+        }
+    }
+
+    fn begin(&mut self, incident: Incident) {
+        match incident {
+            Incident::Kill(index) => self.jobs[index].kill(&mut self.server),
+            Incident::Cancel(index) => self.jobs[index].supervisor.cancel.cancel(),
+            Incident::OperatorRelease(index) if self.cluster.is_up() => {
+                let facts = &mut self.jobs[index].facts;
+                if let Some(&id) = facts.claims.keys().next() {
+                    facts.was_released = true;
+                    self.cluster.run(Command::Seat(SeatCommand::Release { id, even_borrowed: false }));
+                    self.read_journal();
+                }
+            }
+            Incident::ReplaceToken if self.cluster.is_up() => {
+                let mut file = self.token_file.lock().expect("no panic");
+                let (id, _) = std::mem::replace(&mut *file, self.cluster.create_token(USER));
+                self.cluster.run(Command::User(UserCommand::RevokeToken { id }));
+            }
+            _ => {}
+        }
+    }
+
+    fn move_desktops(&mut self) {
+        let desktop = |index| Program { number: FIRST_DESKTOP + index, is_job: false, seats: 1, requeues: 0 };
+        if self.incidents.iter().any(|incident| matches!(incident, Incident::Rush)) {
+            while self.server.check_out(desktop(self.server.used[0])) {}
+        } else {
+            for index in 0..self.server.used[0] {
+                self.server.check_in(desktop(index));
+            }
+        }
+    }
+
+    fn read_server(&mut self) {
+        if !self.cluster.is_up() || !(self.now * 1_000).is_multiple_of(DEFAULT_INTERVAL_MS) {
+            return;
+        }
+
+        self.trace.push(format!("{} reading {:?}", self.now, self.server.used));
+        self.readings.push(Reading { at: self.now, desktops_hold_all: self.server.used[0] == self.server.issued });
+        self.is_in_doubt = false;
+        self.cluster.run(survey(&self.server.lmstat(), 0));
+        self.read_journal();
+        check_count(&self.cluster.state(), &self.server, &self.jobs);
+    }
+
+    fn submit(&mut self, index: usize) {
+        let file = self.token_file.clone();
+        let read = move || file.lock().expect("no panic").1.clone();
+
+        let job = &mut self.jobs[index];
+        let client = job.path.client(job.plan.addresses, &read());
+        let client = client.with_credential_source(move || Some(Credential::Bearer(Secret::new(&read()))));
+        job.host = Some(Host::new(client, &job.program.host(), &job.plan, job.supervisor.clone()));
+    }
+
+    fn step_job(&mut self, index: usize) {
+        let now = self.now;
+        if self.jobs[index].plan.submitted == now {
+            self.submit(index);
+        }
+
+        let job = &mut self.jobs[index];
+        if job.facts.was_killed && self.cluster.is_up() {
+            job.check_orphans();
+        }
+        for incident in &self.incidents {
+            if let Incident::Freeze(frozen, freeze) = *incident
+                && frozen == index
+            {
+                return job.freeze(freeze, now);
+            }
+        }
+
+        job.resume();
+        let Some(host) = &mut job.host else { return };
+        let result = host.step();
+        self.read_journal();
+        self.read_requests(index);
+        self.move_desktops();
+
+        let Some(result) = result else { return self.step_program(index) };
+        self.trace.push(format!("{now} node{index} exits"));
+        self.jobs[index].host = None;
+        if let Err(error) = result {
+            self.jobs[index].check_failure(&error, now);
+        }
+    }
+
+    fn step_program(&mut self, index: usize) {
+        let job = &mut self.jobs[index];
+        if job.start() {
+            self.trace.push(format!("{} node{index} starts its program", self.now));
+            job.check_start(&self.readings, self.now);
+        }
+
+        let Some(process) = &job.process else { return };
+        if process.terminated.is_none() && job.supervisor.control.borrow().stop_by.is_some() {
+            job.check_stop(self.now);
+        }
+
+        if job.work(&mut self.server, self.now) {
+            job.check_working();
+        } else if job.facts.was_refused {
+            self.trace.push(format!("{} node{index} is refused by the server", self.now));
+            job.check_refusal();
+        }
+    }
+
+    fn read_requests(&mut self, index: usize) {
+        let Job { path, facts, supervisor, .. } = &mut self.jobs[index];
+        for sent in path.take_trace() {
+            self.trace.push(format!("{} node{index} {} {:?}", self.now, sent.line, sent.fault));
+            if sent.fault.is_some() {
+                continue;
+            }
+
+            facts.has_met_node = true;
+            for (id, claim) in &facts.claims {
+                if claim.granted.is_some() && sent.line.starts_with(&format!("POST /api/v1/sessions/{id}/")) {
+                    facts.renewed.insert(claim.seat_type.clone(), self.now);
+                }
+            }
+        }
+        for message in supervisor.messages.take() {
+            self.trace.push(format!("{} node{index} says: {message}", self.now));
+        }
+    }
+
+    fn read_journal(&mut self) {
+        for stored in self.cluster.replica.journal(Page { after: self.journal_position, limit: usize::MAX }) {
+            self.journal_position = stored.seq;
+            let Outcome::Done(events) = Record::decode(&stored.bytes).expect("a record").outcome else { continue };
+            for event in &events {
+                match event {
+                    Event::Seat(SeatEvent::Queued { entry }) => {
+                        self.claimed(entry.id, &entry.client, &entry.seat_type, None);
+                    }
+                    Event::Seat(SeatEvent::Taken { session, .. }) => {
+                        self.claimed(session.id, &session.client, &session.seat_type, Some(self.now));
+                    }
+                    Event::Seat(SeatEvent::Ended { ids, cause }) => {
+                        self.trace.push(format!("{} {ids:?} ended: {cause:?}", self.now));
+                        ids.iter().for_each(|id| self.ended(*id));
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn claimed(&mut self, id: u64, client: &str, seat_type: &Name, granted: Option<u64>) {
+        let verb = if granted.is_some() { "holds" } else { "waits for" };
+        self.trace.push(format!("{} {client} {verb} {seat_type} as {id}", self.now));
+
+        let job = self.jobs.iter_mut().find(|job| job.program.host() == client).expect("only jobs take seats");
+        job.facts.claims.insert(id, Claim { seat_type: seat_type.clone(), granted, orphaned_for: 0 });
+        job.check_claim(seat_type);
+        if granted.is_some() {
+            job.facts.renewed.insert(seat_type.clone(), self.now);
+            if seat_type == BOUND {
+                job.facts.was_granted_in_doubt = self.is_in_doubt;
+            }
+        }
+    }
+
+    fn ended(&mut self, id: u64) {
+        for job in &mut self.jobs {
+            if job.facts.claims.remove(&id).is_some_and(|claim| claim.seat_type == BOUND && claim.granted.is_some()) {
+                self.is_in_doubt = job.facts.was_refused || self.server.holders.contains_key(&job.program.number);
+            }
+        }
+    }
+}
