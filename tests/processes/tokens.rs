@@ -50,6 +50,49 @@ fn login_revokes_the_previous_token_unless_it_was_exported() {
 }
 
 #[test]
+fn a_shared_token_survives_login_and_logout() {
+    let cluster = Cluster::start(1);
+    cluster.run("token create --restricted --label ci --out ci.token").succeeds();
+    let run = |line: &str| cluster.anonymous(line).run();
+    let login = format!("login --addr {} --token-file ci.token", cluster.nodes[0].url());
+
+    run(&login).succeeds().prints_to_stderr("no new token").does_not_print("qm_").does_not_print("no effect");
+    run("whoami").succeeds();
+    run("logout").succeeds().prints_to_stderr("stays valid");
+    run("whoami").exits(4);
+
+    let output = run(&format!("{login} --ttl 1h -o json"));
+    output.succeeds().prints_to_stderr("--ttl has no effect").does_not_print("qm_");
+    assert_eq!(output.json()["label"], "ci");
+
+    // This replaces the shared token with one that `login` creates.
+    run(&as_admin(&cluster, "login --restricted")).succeeds();
+    run("logout").succeeds().does_not_print("stays valid");
+    assert_eq!(listed(&cluster, 0, "label"), ["ci"]);
+}
+
+#[test]
+fn logout_keeps_a_token_that_an_older_version_may_not_have_created() {
+    let cluster = Cluster::start(1);
+    let file = cluster.path("home/.config/quartermaster/contexts.toml");
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    let context = format!("current = 'a'\n[contexts.a]\naddr = ['{}']\nuser = '{ADMIN}'", cluster.nodes[0].url());
+    let create = |flags: &str| cluster.run(&format!("token create {flags}")).succeeds().stdout();
+
+    for (token, rest) in [
+        (create("--label unrestricted"), ""),
+        (create("--label private --restricted"), "is_private = true"),
+        (create("--label unknown --restricted"), ""),
+        ("qm_revoked".to_owned(), ""),
+    ] {
+        fs::write(&file, format!("{context}\ntoken = '{}'\n{rest}", token.trim())).unwrap();
+        cluster.anonymous("logout").run().succeeds();
+        assert!(!fs::read_to_string(&file).unwrap().contains("qm_"));
+    }
+    assert_eq!(listed(&cluster, 0, "label"), ["unknown"]);
+}
+
+#[test]
 fn a_failed_command_leaves_no_credential() {
     require!(Program("script"));
 

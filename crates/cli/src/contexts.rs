@@ -41,6 +41,9 @@ pub(super) struct Stored {
     /// True if the token was never printed or written elsewhere. Versions before 0.4 did not record this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_private: bool,
+    /// True if `login` is known to have created the token. Versions before 0.6 drop this when they change the file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_created: bool,
     /// The CA certificates in PEM, or `None` to use the system's.
     pub(super) ca: Option<String>,
     /// The name that certificates are verified for, or `None` to use the host in each address.

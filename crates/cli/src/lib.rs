@@ -147,7 +147,7 @@ enum Command<S: Server> {
     Oidc(account::oidc::OidcCommand),
     /// Sign in to a cluster and save the login for later commands
     Login(account::login::Login),
-    /// Sign out and revoke the saved token
+    /// Sign out and revoke the saved token, unless programs may share it
     #[command(after_help = "Examples:\n  quartermaster logout")]
     Logout,
     /// Show the current user and their permissions

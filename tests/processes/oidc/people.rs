@@ -270,9 +270,14 @@ fn a_local_account_becomes_a_persons_who_saves_a_login() {
     assert_contains(&create(json!({"ttl_ms": 8 * 86_400_000})).text(), "at most 7d");
     fs::write(cluster.path("jane"), create(json!({})).json()["token"].as_str().unwrap()).unwrap();
     let as_jane = |line: &str| cluster.anonymous(line).env("XDG_CONFIG_HOME", cluster.path("config")).run();
-    as_jane(&format!("login --addr {} --token-file jane", cluster.nodes[0].url()))
-        .succeeds()
-        .prints("signed in as jane");
+    let save_login = format!("login --addr {} --token-file jane", cluster.nodes[0].url());
+    as_jane(&save_login).succeeds().prints("signed in as jane");
+
+    // Signing out revokes a person's token, although `login` did not create it.
+    as_jane("logout").succeeds();
+    as_jane(&save_login).exits(4);
+    fs::write(cluster.path("jane"), create(json!({})).json()["token"].as_str().unwrap()).unwrap();
+    as_jane(&save_login).succeeds();
 
     // The link to `staff` did not exist when she signed in.
     cluster.run("user-group link operators --provider corp --group staff").succeeds();

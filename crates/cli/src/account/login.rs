@@ -25,7 +25,8 @@ Examples:
 
 The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
 not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
-written to a file. Without a password, create a token in the console: it is stored as it is.";
+written to a file. Without a password, create a token in the console. A restricted token is stored
+as it is and not printed, and `logout` revokes it only if it belongs to a person.";
 
 const CONTEXT_EXAMPLES: &str = "\
 Examples:
@@ -99,18 +100,18 @@ impl Login {
 
         // A restricted token cannot create another one.
         if self.token.out.is_none()
-            && let Some(Token { expires, .. }) = own_restricted_token(&client, &identity).await
+            && let Ok(Some(given)) = own_restricted_token(&client, &identity).await
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
-            let login = Stored { token, expires, ..login };
+            let login = Stored { token, expires: given.expires, ..login };
             announce(context, &user, store(context, login, cluster)?).await;
-            return Ok(());
+            return self.describe_given_token(context, &given);
         }
 
         let made = self.token.request(context, &client).await?;
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
         let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
-        let login = Stored { token, expires, is_private, ..login };
+        let login = Stored { token, expires, is_private, is_created: true, ..login };
         // The token is printed before it is stored, so that a failure leaves the previous login as it was.
         let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
         let is_unread = shown == Err(Failure::broken_pipe());
@@ -130,14 +131,27 @@ impl Login {
             }
         }
     }
+
+    /// Explains that no token was created. The given one is never printed: it may stay valid after `logout`, and the
+    /// output of a job often ends up in a log.
+    fn describe_given_token(&self, context: &Context, given: &Token) -> Result<(), Failure> {
+        let id = given.id;
+        context.out.say(&format!("token {id} is restricted, so it was saved as it is; there is no new token to print"));
+        for (flag, is_given) in [("--ttl", self.token.ttl.is_some()), ("--label", self.token.label != LABEL)] {
+            if is_given {
+                context.out.say(&format!("warning: {flag} has no effect, because no token was created"));
+            }
+        }
+        context.out.either(&json!(given), String::new)
+    }
 }
 
 /// Returns the token that the client uses, if it is a restricted one.
-async fn own_restricted_token(client: &Client, identity: &Identity) -> Option<Token> {
-    let id = identity.token_id?;
+async fn own_restricted_token(client: &Client, identity: &Identity) -> Result<Option<Token>, ClientError> {
+    let Some(id) = identity.token_id else { return Ok(None) };
     let list = Request::tokens().query("user", &identity.username).query("all", true);
-    let tokens: Page<Token> = client.send(list).await.ok()?.read().ok()?;
-    tokens.items.into_iter().find(|token| token.id == id && token.restricted)
+    let tokens: Page<Token> = client.send(list).await?.read()?;
+    Ok(tokens.items.into_iter().find(|token| token.id == id && token.restricted))
 }
 
 /// Prints the result of [`store`], and revokes the login that it replaced.
@@ -176,7 +190,8 @@ fn store(
         if let Some(before) = before {
             login.addr.clone_from(&before.addr);
         }
-        let replaced = contexts.by_name.insert(name.clone(), login);
+        let token = login.token.clone();
+        let replaced = contexts.by_name.insert(name.clone(), login).filter(|replaced| replaced.token != token);
         // A shell that has selected its own cluster must not redirect the commands of all other shells.
         let summary = match contexts.current.as_ref().filter(|current| is_shell_pinned() && **current != name) {
             Some(current) => format!("saved as context {name}; other shells still use context {current}"),
@@ -233,7 +248,26 @@ async fn revoke_own(client: &Client) -> Result<(), ClientError> {
     }
 }
 
-/// Revokes the stored token, and removes it. Addresses and CA stay for the next login.
+/// Revokes a stored token, unless programs may share it. Returns the token if it stays valid.
+///
+/// Older versions do not record whether `login` created a token, but the only ones that they store without creating
+/// them are restricted.
+async fn revoke_unless_shared(client: &Client, is_created: bool) -> Result<Option<Token>, ClientError> {
+    if !is_created {
+        let identity = match client.whoami().await {
+            Err(ClientError::Refused { status: 401, .. }) => return Ok(None),
+            result => result?,
+        };
+        if identity.provider.is_none()
+            && let Some(token) = own_restricted_token(client, &identity).await?
+        {
+            return Ok(Some(token));
+        }
+    }
+    revoke_own(client).await.map(|()| None)
+}
+
+/// Removes the stored token, and revokes it unless it may be shared. Addresses and CA stay for the next login.
 pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
     let Some((name, client)) = context.client.stored_login()? else {
         // With --addr, an unreadable file was only a warning so far. It may hold a valid token.
@@ -241,7 +275,12 @@ pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
         context.out.say("you are not signed in");
         return Ok(());
     };
-    revoke_own(&client).await.map_err(|error| {
+    let is_created = Contexts::read()?.by_name.get(&name).is_some_and(|stored| {
+        // Another command may have replaced the login since the client was created.
+        let is_same = stored.token == client.bearer().map(|token| token.expose().to_owned());
+        is_same && (stored.is_created || stored.is_private)
+    });
+    let kept = revoke_unless_shared(&client, is_created).await.map_err(|error| {
         let forget = with_name("context delete", &name, "");
         Failure::from(error).hint(format!(
             "the token is still valid: try again, or delete the context without revoking it: quartermaster {forget}"
@@ -252,6 +291,11 @@ pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
         Ok(())
     })?;
     context.out.say(&format!("signed out of {name}"));
+    if let Some(Token { id, .. }) = kept {
+        context.out.say(&format!(
+            "token {id} stays valid, because it may be in use elsewhere; to revoke it: quartermaster token revoke {id}"
+        ));
+    }
     Ok(())
 }
 

@@ -47,7 +47,7 @@ pub(crate) struct Create {
     pub(crate) label: String,
     /// Lifetime of the token, such as 12h or 90d
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
-    ttl: Option<Duration>,
+    pub(crate) ttl: Option<Duration>,
     /// Do not allow the token to set passwords or create tokens, users or tickets; it can still take seats
     #[arg(long)]
     restricted: bool,
