@@ -119,8 +119,10 @@ pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failu
         client.sessions().await?.into_iter().partition(|seat| is_named(seat, &name));
     others.retain(|seat| seat.product == name);
     if found.is_empty() && !others.is_empty() {
-        let user = client.whoami().await?.username;
-        found.extend(others.into_iter().filter(|seat| seat.user == user));
+        // Jobs often share a user, but a seat token belongs to only one of that user's seats.
+        let caller = client.whoami().await?;
+        let is_own = |seat: &Seat| seat.user == caller.username && caller.seat.is_none_or(|own| own == seat.seat);
+        found.extend(others.into_iter().filter(is_own));
         if found.is_empty() {
             let failure = Failure::not_found(format!("you have no seat of type {name}"));
             return Err(failure.hint("see quartermaster seat sessions"));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::RULES_7;
+use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -15,7 +16,7 @@ async fn create(estate: &Estate, body: Value) -> String {
     estate.ask(201, "POST tokens", body).await["token"].as_str().expect("a token").to_owned()
 }
 
-async fn ask(estate: &Estate, token: &str, request: &str, body: Value) -> (u16, Value) {
+pub(super) async fn ask(estate: &Estate, token: &str, request: &str, body: Value) -> (u16, Value) {
     let (method, path) = request.split_once(' ').expect("a method and a path");
     let mut headers = HeaderMap::new();
     headers.insert("authorization", format!("Bearer {token}").parse().expect("a value"));
@@ -122,4 +123,24 @@ async fn an_expired_token_is_distinguished_from_a_revoked_one() {
             assert_eq!((status, says_so), (401, has_expired), "{request}: {response}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_lapsed_seat_token_lists_only_its_users_sessions() {
+    let estate = Estate::new();
+    estate.install(seats("seats", "sim", 2, 0));
+    estate.ask(201, "POST users", json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    estate.ask_as("ann", 201, "POST sessions", json!({"type": "sim"})).await;
+    let source = create(&estate, json!({"restricted": true})).await;
+    let (_, seat) = ask(&estate, &source, "POST /api/v1/sessions", json!({"type": "sim", "token": true})).await;
+    let token = seat["token"].as_str().unwrap();
+    assert_eq!(ask(&estate, &source, "POST /api/v1/logout", Value::Null).await.0, 204);
+
+    for request in ["GET /api/v1/sessions", "GET /api/v1/sessions?user=ann"] {
+        let (status, page) = ask(&estate, token, request, Value::Null).await;
+        assert_eq!(status, 200, "{page}");
+        assert_eq!(lines(&page["items"], &["user"]), ["admin"]);
+    }
+    assert_eq!(ask(&estate, token, "GET /api/v1/whoami", Value::Null).await.1["seat"], seat["seat"]);
+    assert_eq!(ask(&estate, token, "GET /api/v1/seats", Value::Null).await.0, 401);
 }

@@ -187,6 +187,28 @@ fn commands_sign_in_with_a_file_and_sign_out_at_their_end() {
 }
 
 #[test]
+fn a_jobs_seat_token_returns_only_its_own_seat_by_type() {
+    let provider = Provider::start(Key::ec());
+    let cluster = trusting(&provider);
+    cluster.install(&cluster.signed(&json!({"label": "seats", "seats": [{"type": "sim", "count": 3}]})));
+    fs::write(cluster.path("job.jwt"), provider.token(&json!({}))).unwrap();
+    cluster.run("seat take sim --client stranger").succeeds();
+    as_job(&cluster, "seat take sim --client sibling").succeeds();
+    as_job(&cluster, "seat take sim --client own --token-out seat.token").succeeds();
+
+    let url = cluster.nodes[0].url();
+    let as_seat = |line: &str| cluster.anonymous(&format!("--addr {url} --token-file seat.token {line}")).run();
+    as_seat("seat return stranger").exits(7);
+    as_seat("seat return sibling").fails();
+    as_seat("seat borrow sim --for 1h").exits(4).prints("can only keep and return");
+    as_seat("seat return sim").succeeds();
+
+    let sessions = cluster.get(0, "/api/v1/sessions");
+    let clients = sessions["items"].as_array().unwrap().iter().filter_map(|seat| seat["client"].as_str());
+    assert_eq!(clients.collect::<Vec<_>>(), ["stranger", "sibling"]);
+}
+
+#[test]
 fn many_clients_share_a_user_and_sign_in_again_with_a_rotated_file() {
     // More than a user can have of other tokens. `scripts/soak oidc` runs 2,000 agents.
     const CLIENTS: usize = 1_050;

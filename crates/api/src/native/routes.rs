@@ -431,6 +431,7 @@ pub static ROUTES: &[Route] = &[
         .query(&[PERIOD, FROM, TO]),
     sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
         .operation("listSessions", "List sessions and queue entries; users without the view right see only their own")
+        .for_lapsed()
         .response(page::<schema::Seat>())
         .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), filter("state"), SEARCH]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))

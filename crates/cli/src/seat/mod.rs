@@ -298,7 +298,10 @@ impl SeatCommand {
             SeatCommand::Borrow { id, span, out: file } => {
                 let (client, id) = session(context, id).await?;
                 let request = Request::borrow_session(id, &BorrowRequest::new(millis(span)));
-                proof::save(context, Response::to(request, &client).await?, file.as_deref())
+                match Response::to(request, &client).await {
+                    Ok(borrowed) => proof::save(context, borrowed, file.as_deref()),
+                    Err(error) => Err(borrow_failure(&client, error).await),
+                }
             }
             SeatCommand::Proof { id, nonce, out: file } => {
                 let (client, id) = session(context, id).await?;
@@ -357,6 +360,18 @@ async fn as_holder(context: &Context, client: &Client, request: Request) -> Resu
         }
         other => other.into(),
     })
+}
+
+/// Explains why a seat token that is still valid cannot borrow. The node responds as it does to an invalid token.
+async fn borrow_failure(client: &Client, error: ClientError) -> Failure {
+    let is_rejected = matches!(error, ClientError::Refused { status: 401, .. });
+    if is_rejected && client.whoami().await.is_ok_and(|caller| caller.seat.is_some()) {
+        return Failure::from(error).hint(
+            "the login or token that took this seat has ended, so the seat token can only keep and return it; \
+             borrow the seat with its user's credentials",
+        );
+    }
+    error.into()
 }
 
 async fn history(context: &Context, name: &str, period: &PeriodOptions) -> Result<(), Failure> {

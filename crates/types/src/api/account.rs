@@ -34,6 +34,9 @@ pub struct Identity {
     pub credential: CredentialKind,
     /// The id of the token, if one was used.
     pub token_id: Option<u64>,
+    /// The seat that the token is limited to; absent unless a seat token was used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seat: Option<u64>,
     /// The roles assigned to the user.
     pub roles: Vec<String>,
     /// The groups that the user belongs to. The user inherits the roles of these groups.

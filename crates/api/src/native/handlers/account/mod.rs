@@ -9,7 +9,7 @@ use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
 use quartermaster_core::domain::account::user::{
     Credential, NO_PASSWORD, Right, Role, Token, TokenKind, User, UserCommand,
 };
-use quartermaster_core::domain::account::{license, token_use};
+use quartermaster_core::domain::account::{license, seat_token, token_use};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::owner;
@@ -150,6 +150,7 @@ pub(in crate::native) fn who_am_i(call: &Call) -> Result {
         username: caller.actor.user.to_string(),
         credential,
         token_id,
+        seat: seat_token::seat_of(&call.view().state, caller.actor.credential).map(|seat| seat.id),
         roles,
         groups: groups_of(&call.view().state, &caller.actor.user),
         rights: caller.rights.iter().map(|right| right.name().into()).collect(),
