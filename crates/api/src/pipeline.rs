@@ -6,6 +6,7 @@ use std::time::Duration;
 use ::metrics::counter;
 use hyper::header::HeaderName;
 use hyper::{Method, StatusCode};
+use quartermaster_core::domain::account::user::Credential;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::pool::owner;
 use quartermaster_replica::{Consistency, View, metrics};
@@ -207,7 +208,35 @@ async fn authenticate_and_handle<D: Dialect>(
         Ok(_permit) => D::respond(&mut call).await,
         Err(error) => Err(error),
     };
+
+    // A long read may have waited for a record, or for its turn to scan the journal. The future is boxed, so that it
+    // does not enlarge that of every request.
+    if result.is_ok()
+        && (is_read(&call.head, route) || call.head.dry_run)
+        && (route.is_long || D::is_long(&call.head))
+        && let Err(error) = Box::pin(check_caller_now(&call)).await
+    {
+        return (Err(error), call.body);
+    }
     (result, call.body)
+}
+
+/// Checks the caller against this node's newest state, which needs no majority.
+async fn check_caller_now(call: &Call) -> Result<(), ApiError> {
+    let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    Ok(check_caller_again(call, &view).await?)
+}
+
+/// Checks that the caller of a request that has waited still has access to its route.
+pub(super) async fn check_caller_again(call: &Call, view: &View) -> Result<(), AuthError> {
+    let (Some(caller), Some(credentials)) = (&call.caller, &call.credentials) else { return Ok(()) };
+
+    // An unchanged password is not verified again, so that the failed logins of others cannot fail this request.
+    let user = view.state.accounts.users.get(&caller.actor.user);
+    let current = user.map(|user| Credential::Password { version: user.password_version });
+    let verified = Credentials::Verified(caller.actor.clone());
+    let credentials = if current == Some(caller.actor.credential) { &verified } else { credentials };
+    check_access(&call.cx, credentials, view, &call.head, call.route).await.map(drop)
 }
 
 /// Authenticates the caller and checks the required right.

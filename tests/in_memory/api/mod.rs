@@ -49,3 +49,4 @@ mod upgrade;
 mod vendor_files;
 mod verdicts;
 mod views;
+mod waiting;

@@ -6,12 +6,15 @@
 
 use std::time::Duration;
 
+use quartermaster_core::domain::account::user::{Credential, TokenKind};
 use quartermaster_core::domain::seat::{QueueEntry, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, View};
 use tokio::time::timeout;
 
+use crate::auth::AuthError;
 use crate::native::handlers::{Call, Result, bad_body};
+use crate::pipeline::check_caller_again;
 use crate::shedding;
 use crate::shedding::{Load, Work};
 
@@ -32,7 +35,7 @@ pub(in crate::native) fn wait_time(wait_ms: u64) -> Result<Duration> {
 }
 
 /// Waits until a renewed entry leaves the queue, for at most half of its lease. Local state is enough, because the log
-/// replicates the change to every node.
+/// replicates the change to every node. Fails if the caller has lost access in the meantime.
 pub(in crate::native) async fn wait(call: &Call, view: View, id: u64, wait: Duration) -> Result<View> {
     // The entry of a dry run exists only in the previewed state.
     if wait.is_zero() || call.head.dry_run {
@@ -45,10 +48,23 @@ pub(in crate::native) async fn wait(call: &Call, view: View, id: u64, wait: Dura
     }
 
     let lease = Duration::from_millis(view.state.seats.rules_of(&entry.seat_type).place_ms);
+    let is_job = is_job_login(&view.state, call.caller().actor.credential);
     // Holding the view would keep an old state in memory for each waiting request.
     drop(view);
     let _timed_out = timeout(wait.min(lease / 2), call.cx.replica.wait_while_queued(id)).await;
-    Ok(call.cx.replica.view(Consistency::Stale, call.head.deadline).await?)
+
+    let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    match check_caller_again(call, &view).await {
+        // Not every login is kept for its seats, and the job's ID token may be too old to sign in again.
+        Err(AuthError::Expired { .. }) if is_job => {}
+        result => result?,
+    }
+    Ok(view)
+}
+
+fn is_job_login(state: &State, credential: Credential) -> bool {
+    let Credential::Token { id, .. } = credential else { return false };
+    state.accounts.tokens.get(id).is_some_and(|token| token.kind == TokenKind::Job)
 }
 
 /// Turns a client away if it may not wait, and its entry has only just been renewed.
