@@ -1,6 +1,6 @@
 //! The few requests to the Kubernetes API that a rollout needs. Errors are messages for the log.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,16 +28,17 @@ const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 pub(super) struct Kubernetes {
     http: Client,
-    server: SocketAddr,
+    /// The API server's URL, without a final slash.
+    server: String,
     namespace: String,
 }
 
 impl Kubernetes {
     /// Connects to the API server of the pod in which this program runs.
     pub(super) fn from_pod() -> Result<Kubernetes, Failure> {
-        let host = std::env::var("KUBERNETES_SERVICE_HOST").ok().and_then(|host| host.parse::<IpAddr>().ok());
+        let host = std::env::var("KUBERNETES_SERVICE_HOST").ok().filter(|host| !host.is_empty());
         let port = std::env::var("KUBERNETES_SERVICE_PORT").ok().and_then(|port| port.parse::<u16>().ok());
-        let server = host.zip(port).ok_or_else(|| {
+        let (host, port) = host.zip(port).ok_or_else(|| {
             Failure::usage("this command only runs in a Kubernetes pod").hint("see docs/kubernetes.md#upgrade")
         })?;
         let namespace = account_file("namespace").map_err(Failure::usage)?;
@@ -47,7 +48,7 @@ impl Kubernetes {
         let http = Certificate::from_pem_bundle(ca.as_bytes())
             .and_then(|roots| builder.tls_certs_only(roots).build())
             .map_err(|error| Failure::usage(format!("cannot create the TLS client: {}", HttpError::from(error))))?;
-        Ok(Kubernetes { http, server: server.into(), namespace })
+        Ok(Kubernetes { http, server: server_url(&host, port), namespace })
     }
 
     pub(super) async fn stateful_set(&self, name: &str) -> Result<StatefulSet, String> {
@@ -129,7 +130,7 @@ impl Kubernetes {
         let kind = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
         // The token is read each time, because the kubelet rotates it.
         let mut request =
-            self.http.request(method, format!("https://{}/{path}", self.server)).bearer_auth(account_file("token")?);
+            self.http.request(method, format!("{}/{path}", self.server)).bearer_auth(account_file("token")?);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, kind).body(body.to_string());
         }
@@ -147,6 +148,11 @@ impl Kubernetes {
         }
         Ok(Some(body))
     }
+}
+
+/// Returns the URL for an IP address or a DNS name. Some distributions, such as Gardener, give their pods a name.
+fn server_url(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("https://[{host}]:{port}") } else { format!("https://{host}:{port}") }
 }
 
 fn parse_pod(pod: &Value) -> Pod {
@@ -184,4 +190,16 @@ fn account_file(name: &str) -> Result<String, String> {
     let path = Path::new(ACCOUNT).join(name);
     let content = text::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Ok(content.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::server_url;
+
+    #[test]
+    fn the_api_server_can_have_a_name_or_an_address() {
+        assert_eq!(server_url("api.cluster.example", 443), "https://api.cluster.example:443");
+        assert_eq!(server_url("192.0.2.1", 443), "https://192.0.2.1:443");
+        assert_eq!(server_url("2001:db8::1", 6443), "https://[2001:db8::1]:6443");
+    }
 }
