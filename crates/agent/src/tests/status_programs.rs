@@ -37,6 +37,28 @@ fn lmstat_headings_give_the_counts_and_holders_give_the_hosts() {
 }
 
 #[test]
+fn a_feature_counts_once_for_each_vendor_daemon() {
+    let server = "License server status: 27000@lic\n lic: license server UP v11.19.6\n acme: UP v11.19.6\n";
+    let daemon = " zenith: UP v11.19.6\n";
+    let first = "Users of a:  (Total of 5 licenses issued;  Total of 0 licenses in use)\n";
+    let second = concat!(
+        "Users of a:  (Total of 8 licenses issued;  Total of 2 licenses in use)\n",
+        " \"a\" v1.0, vendor: zenith, expiry: 31-dec-2099\n",
+        " ci node7 /dev/tty (v1.0) (lic/27000 101), start Mon 3/1 8:05, 2 licenses\n",
+    );
+    for parts in [[server, first, daemon, second], [server, daemon, first, second]] {
+        for times in [1, 2] {
+            let status = flexnet::parse(&parts.concat().repeat(times)).unwrap();
+            assert_eq!(summary(&status), [r#"a Some(2) of Some(13) {"node7": 2}"#]);
+            assert_eq!(format!("{:?}", status.features["a"].expiries), "{Some(2099-12-31): None}");
+        }
+    }
+
+    let one_daemon = flexnet::parse(&[server, first, first].concat()).unwrap();
+    assert_eq!(summary(&one_daemon), ["a Some(0) of Some(5) {}"]);
+}
+
+#[test]
 fn expiry_dates_are_found_by_their_heading() {
     let expected = r#"{"simulator": {None: Some(5), Some(2099-12-31): Some(35)}, "viewer": {None: None}, "waves": {None: Some(1)}}"#;
     assert_eq!(format!("{:?}", flexnet::parse_expiries(LMSTAT_I).unwrap()), expected);

@@ -18,6 +18,33 @@ enum Heading {
     Unknown,
 }
 
+/// Recognizes repeated headings. A server that is named twice is printed twice, and must be counted once, but each of
+/// its vendor daemons can have a feature of the same name.
+#[derive(Default)]
+struct Repeats<'a> {
+    server: &'a str,
+    /// The number of running vendor daemons in the current server's section.
+    daemons: usize,
+    /// The number of headings of each feature in that section.
+    headings: BTreeMap<&'a str, usize>,
+    seen: BTreeSet<(&'a str, &'a str, usize)>,
+}
+
+impl<'a> Repeats<'a> {
+    fn start_server(&mut self, server: &'a str) {
+        self.server = server;
+        self.daemons = 0;
+        self.headings.clear();
+    }
+
+    /// Records a heading, and returns true unless it repeats an earlier one.
+    fn insert(&mut self, feature: &'a str) -> bool {
+        let nth = self.headings.entry(feature).or_default();
+        *nth += 1;
+        *nth <= self.daemons.max(1) && self.seen.insert((self.server, feature, *nth))
+    }
+}
+
 /// Parses the output of `lmstat -a`. A feature's heading is trusted over its holders, which need not add up to it: the
 /// heading includes idle reservations, and one seat may be shared by several holders.
 ///
@@ -25,8 +52,7 @@ enum Heading {
 /// Fails if no feature has a count.
 pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status::default();
-    // A server that is named twice is printed twice, and must be counted once.
-    let (mut server, mut seen) = ("", BTreeSet::new());
+    let mut repeats = Repeats::default();
     let mut current = None;
     for line in text.lines().map(str::trim) {
         if let Some(holder) = request(line).or_else(|| reservation(line)) {
@@ -41,9 +67,12 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
         } else if let Some(rest) = line.strip_prefix("Users of ") {
             let (name, counts) = rest.split_once(": ").unwrap_or_default();
             let name = name.trim().trim_matches('"');
-            current = (seen.insert((server, name)) && add_heading(&mut status, name, counts, line)).then_some(name);
+            current = (repeats.insert(name) && add_heading(&mut status, name, counts, line)).then_some(name);
         } else if let Some(name) = line.strip_prefix("License server status:") {
-            (server, current) = (name, None);
+            repeats.start_server(name);
+            current = None;
+        } else if line.contains(": UP v") {
+            repeats.daemons += 1;
         } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) {
             status.outage = Some(line.to_owned());
         } else if let Some(feature) = current.and_then(|name| status.features.get_mut(name)) {
