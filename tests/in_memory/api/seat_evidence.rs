@@ -144,6 +144,28 @@ async fn only_a_request_that_cannot_fit_is_passed() {
 }
 
 #[tokio::test]
+async fn a_queue_is_reported_as_blocked_only_if_outside_use_keeps_seats_idle() {
+    let estate = bound(20, 0).await;
+    estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 900_000, "place_ms": 900_000})).await;
+    take(&estate, 201, "running", 5).await;
+    take(&estate, 202, "large", 16).await;
+    take(&estate, 202, "small", 2).await;
+
+    for (minutes, desktops, warns, why) in [
+        (4, 8, false, "the wait is still short"),
+        (5, 8, true, "the desktops leave only 12 seats"),
+        (6, 4, false, "the large job fits when the running one ends"),
+        (7, 5, true, "the desktops leave only 15 seats"),
+        (8, 14, false, "the small job would not fit either"),
+    ] {
+        estate.at(minutes * 60_000);
+        read(&estate, 20, 5 + desktops, &[("checked_out", "running", 5), ("checked_out", "desk", desktops)]).await;
+        assert_eq!(states(&estate).await, ["running held", "large waiting", "small waiting"]);
+        assert_eq!(warns_of(&estate, "seat_queue_blocked").await, warns, "{why}");
+    }
+}
+
+#[tokio::test]
 async fn the_servers_queue_does_not_block_the_seats_reserved_for_jobs() {
     let estate = bound(20, 0).await;
     estate

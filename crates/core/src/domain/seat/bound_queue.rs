@@ -7,6 +7,7 @@ use super::QueueEntry;
 use super::rules::Principal;
 use super::state::{Reservation, Seats};
 use crate::domain::name::Name;
+use crate::domain::time::Moment;
 
 /// Maximum number of oversized requests that others can pass in the queue of one reservation.
 const MAX_PASSED_PER_RESERVATION: usize = 100;
@@ -74,6 +75,24 @@ fn head<'a>(seats: &'a Seats, seat_type: &'a Name) -> Option<&'a QueueEntry> {
     let for_anybody = capacity(seats, seat_type)(&[]);
     let fitting = first_of_each_size(seats, seat_type).take_while(|entry| entry.need.least <= for_anybody);
     fitting.chain(firsts_of_owners(seats, seat_type)).min_by_key(|entry| (entry.rank, entry.id))
+}
+
+/// Returns the request at the head of the queue if it would not fit even after all sessions have ended, and keeps a
+/// smaller one from free seats. Also returns the number of those seats.
+#[must_use]
+pub fn blocked_by_outside<'a>(seats: &'a Seats, seat_type: &'a Name, now: Moment) -> Option<(&'a QueueEntry, u64)> {
+    let count = seats.bindings.types.get(seat_type)?.current(now)?;
+    let first = head(seats, seat_type)?;
+
+    // The server's reservations are part of the outside use, but the capacity already excludes them.
+    let outside = count.outside.saturating_sub(seats.evidence.types.get(seat_type)?.peak_reserved.value);
+    if first.need.least <= capacity(seats, seat_type)(&first.principals).saturating_sub(outside) {
+        return None;
+    }
+
+    let free = seats.free_bound_workers(seat_type, now).saturating_sub(seats.tally(seat_type).held_back);
+    let smallest = first_of_each_size(seats, seat_type).next()?;
+    if smallest.need.least <= free { Some((first, free)) } else { None }
 }
 
 /// Returns the ids of the requests that may be served next, in order.

@@ -16,6 +16,8 @@ use crate::native::schema::{AttentionItem, Severity, Topic};
 
 /// A job that the server has not listed for this long is probably listed under another host name.
 const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
+/// A request that blocks its queue is reported only after it has waited this long, because outside use may be brief.
+const MIN_BLOCKED_WAIT_MS: u64 = 5 * 60_000;
 
 pub(in crate::native) async fn bind(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatBinding>().await?;
@@ -87,6 +89,7 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
     items.extend(more.map(|more| warning(format!("{more} more items like this")).next("see all types", "seat list")));
     items.extend(unmatched(state).take(limit));
     items.extend(oversized(state).take(limit));
+    items.extend(blocked(state).take(limit));
     items
 }
 
@@ -132,5 +135,25 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
         let warning = item(Severity::Warn, Topic::Seats, "seat_request_too_large", text);
         Some(warning.next(step, &with_name("source holders", name, "")).about(name))
+    })
+}
+
+/// Returns a warning for each type whose free seats stay idle until holders outside the queue return theirs.
+fn blocked(state: &State) -> impl Iterator<Item = AttentionItem> {
+    state.seats.evidence.types.keys().filter_map(|name| {
+        let (entry, free) = bound_queue::blocked_by_outside(&state.seats, name, state.now)?;
+        if state.now < entry.since.plus_ms(MIN_BLOCKED_WAIT_MS) {
+            return None;
+        }
+
+        let text = format!(
+            "the queue of seat type {name} is blocked with {} free: a job needs {}, which it cannot get until holders \
+             outside the queue return seats, and smaller jobs wait behind it",
+            schema::amount_text(free, "seats"),
+            entry.need.least,
+        );
+        let step = format!("remove the job with `seat release {}`, or ask the holders to return seats", entry.id);
+        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text);
+        Some(warning.next(&step, &with_name("source holders", name, "")).about(name))
     })
 }
