@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quartermaster_testkit::wait_for;
+use quartermaster_testkit::{Command, wait_for};
 use serde_json::json;
 
 use crate::harness::Cluster;
@@ -61,6 +61,33 @@ fn a_job_without_a_license_is_requeued_a_bounded_number_of_times() {
         assert_eq!(fs::read(cluster.path("runs")).unwrap().len(), runs, "{script}");
     }
     assert_eq!(cluster.get(0, "/api/v1/sessions")["items"], json!([]));
+}
+
+#[test]
+fn a_requeued_job_gets_the_same_input_or_is_not_requeued() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    fs::write(cluster.path("deck"), "one\ntwo\n").unwrap();
+    fs::write(cluster.path("job-token"), &cluster.token).unwrap();
+
+    for (line, expected) in [
+        ("{ read skipped; job; } <deck", "two\nend\ntwo\nend\n"),
+        ("true | { cat; job; }", "end\nend\n"),
+        ("cat deck | job", "one\ntwo\nend\n"),
+        ("job <(cat deck)", "one\ntwo\nend\n"),
+        ("job '<&7' 7<deck", "one\ntwo\nend\n"),
+    ] {
+        fs::write(cluster.path("seen"), "").unwrap();
+        let run = format!("{BINARY} seat run sim --wait 1h --requeue-on 3 --max-requeues 1");
+        let script = format!(r#"job() {{ {run} -- sh -c '(eval cat $1; echo end) >>seen; exit 3' sh "$@"; }}; {line}"#);
+        let mut job = cluster.with_token("job-token", Command::new("bash").arg("-c").arg(script)).spawn();
+        wait_for("the job's end", || {
+            read(&cluster, 0);
+            if job.is_running() { Err("it is running".to_owned()) } else { Ok(()) }
+        });
+        job.wait().exits(3);
+        assert_eq!(fs::read_to_string(cluster.path("seen")).unwrap(), expected, "{line}");
+    }
 }
 
 #[test]

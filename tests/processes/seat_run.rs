@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use quartermaster_testkit::{Command, Process, Signal, skip, wait_for};
+use quartermaster_testkit::{Command, Process, Signal, skip, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
@@ -314,4 +314,53 @@ fn a_job_with_several_seat_types_holds_all_or_none() {
 
     spawn_seat(&cluster, "run sim unknown", "true").wait().exits(125);
     assert_eq!(cluster.get(0, "/api/v1/seats/sim")["used"], 0);
+}
+
+#[test]
+fn a_waiting_job_outlives_its_token_and_is_told_about_missing_workers() {
+    let cluster = with_seats(1, 1, 900_000);
+    let replace_token = || {
+        let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "jobs", "restricted": true}));
+        fs::write(cluster.path("token"), token["token"].as_str().unwrap()).unwrap();
+        token["id"].clone()
+    };
+    let old = replace_token();
+    cluster.write("POST", "/api/v1/sessions", &json!({}));
+    let mut job = spawn_seat(&cluster, "run sim=4 --wait 1h", "true");
+    sessions(&cluster, 2);
+
+    replace_token();
+    cluster.write("DELETE", &format!("/api/v1/tokens/{old}"), &json!({}));
+    cluster.write("DELETE", "/api/v1/sessions/1", &json!({}));
+    job.wait().succeeds();
+    wait_for_text("2 workers instead of 4", || fs::read_to_string(cluster.path("errors")).unwrap());
+}
+
+#[test]
+fn a_resumed_job_waits_while_paused_and_can_be_cancelled() {
+    let cluster = with_seats(1, 1, 10_000);
+    let mut job = spawn_seat(&cluster, "run sim --wait 1h", "echo $$ >job; echo $PPID >supervisor; exec sleep 600");
+    let supervisor = rustix::process::Pid::from_raw(wait_for_line(&cluster, "supervisor").parse().unwrap()).unwrap();
+    let program = wait_for_line(&cluster, "job");
+    let status = || fs::read_to_string(format!("/proc/{program}/status")).unwrap();
+
+    let lose_seat = || {
+        rustix::process::kill_process(supervisor, Signal::STOP).unwrap();
+        sessions(&cluster, 0);
+        let rival = spawn_seat(&cluster, "run sim", "exec sleep 600");
+        sessions(&cluster, 1);
+        rustix::process::kill_process(supervisor, Signal::CONT).unwrap();
+        assert_eq!(sessions(&cluster, 2)[1]["state"], "waiting");
+        wait_for_text("(stopped)", status);
+        rival
+    };
+
+    let rival = lose_seat();
+    rival.signal(Signal::TERM);
+    wait_for_text("(sleeping)", status);
+
+    let _rival = lose_seat();
+    job.signal(Signal::TERM);
+    job.wait().exits(137);
+    assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0);
 }

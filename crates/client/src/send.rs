@@ -139,6 +139,7 @@ impl Client {
         let mut pause = MIN_BACKOFF;
         loop {
             tries.round = Round::default();
+            let was_unknown = *maybe_done;
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let extra =
@@ -162,6 +163,8 @@ impl Client {
                 }
             }
             if let Some(result) = self.fall_back(&mut tries.round) {
+                // The attempt that provides the result is not an earlier one.
+                *maybe_done &= was_unknown || self.inner.nodes.len() > 1;
                 return result;
             }
 

@@ -6,24 +6,32 @@ use quartermaster_testkit::{MockServer, Reaction, Response, free_address};
 
 use super::*;
 
+fn from_node(status: u16, body: &str) -> Response {
+    Response::new(status, body).with_header("quartermaster-request-id", "1")
+}
+
+fn respond(status: u16, body: &str) -> Reaction {
+    Reaction::Respond(from_node(status, body))
+}
+
 fn success() -> Reaction {
-    Reaction::respond(200, r#"{"done":17}"#)
+    respond(200, r#"{"done":17}"#)
 }
 
 fn no_leader() -> Reaction {
-    Reaction::respond(503, r#"{"error":{"code":"no_leader","message":"no leader"}}"#)
+    respond(503, r#"{"error":{"code":"no_leader","message":"no leader","done":"no"}}"#)
 }
 
 fn unknown_outcome() -> Reaction {
-    Reaction::Respond(Response::new(504, "{}").with_header("quartermaster-write", "unknown"))
+    Reaction::Respond(from_node(504, "{}").with_header("quartermaster-write", "unknown"))
 }
 
 fn retry_later() -> Reaction {
-    Reaction::Respond(Response::new(503, "").with_header("retry-after", "60"))
+    Reaction::Respond(from_node(503, "").with_header("retry-after", "60"))
 }
 
 fn refusal() -> Reaction {
-    Reaction::respond(
+    respond(
         409,
         r#"{"error":{"code":"pool_exists","message":"there is such a pool","numbers":{},"hint":"edit it","done":"no"}}"#,
     )
@@ -201,10 +209,10 @@ const COUNTED: &str = r#"{"results":[],"next_report_in_ms":1000}"#;
 #[tokio::test]
 async fn reports_skip_nodes_of_a_superseded_cluster() {
     let from_old = Reaction::Respond(
-        Response::new(200, COUNTED).with_header("quartermaster-cluster", "A").with_header("quartermaster-record", "7"),
+        from_node(200, COUNTED).with_header("quartermaster-cluster", "A").with_header("quartermaster-record", "7"),
     );
     let from_new = Reaction::Respond(
-        Response::new(200, COUNTED)
+        from_node(200, COUNTED)
             .with_header("quartermaster-cluster", "C")
             .with_header("quartermaster-restored-from", "B A")
             .with_header("quartermaster-record", "5")
@@ -230,8 +238,8 @@ async fn reports_skip_nodes_of_a_superseded_cluster() {
 
 #[tokio::test]
 async fn journal_requests_include_the_cluster_id() {
-    let page = Reaction::respond(200, r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
-    let other = Reaction::respond(409, r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
+    let page = respond(200, r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
+    let other = respond(409, r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
     let node = MockServer::scripted([page, other]);
     let mut journal = client(&[&node.url], 2_000).journal(0, 10);
     assert_eq!(journal.next().await.expect("a record").len(), 1);
@@ -249,11 +257,9 @@ async fn journal_requests_include_the_cluster_id() {
 #[tokio::test]
 async fn as_of_queries_skip_nodes_that_ignore_at() {
     let as_of = Reaction::Respond(
-        Response::new(200, "{}")
-            .with_header("quartermaster-at-record", "7")
-            .with_header("quartermaster-at-time", "then"),
+        from_node(200, "{}").with_header("quartermaster-at-record", "7").with_header("quartermaster-at-time", "then"),
     );
-    let (old, new) = (MockServer::scripted([Reaction::respond(404, ""), success()]), MockServer::scripted([as_of]));
+    let (old, new) = (MockServer::scripted([respond(404, ""), success()]), MockServer::scripted([as_of]));
     for _ in 0..2 {
         let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
         assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
@@ -271,7 +277,7 @@ async fn lists_are_paged_and_unknown_fields_are_ignored() {
         "created":"2026-11-22T00:00:00.000Z","pool":"web","added_later":1}],"next":"a"}"#;
     const SECOND: &str = r#"{"items":[{"id":"b","category":"added_later","severity":"INFO","text":"new",
         "created":"2026-11-22T00:00:01.000Z"}],"next":null}"#;
-    let node = MockServer::scripted([Reaction::respond(200, FIRST), Reaction::respond(200, SECOND)]);
+    let node = MockServer::scripted([respond(200, FIRST), respond(200, SECOND)]);
     let messages = client(&[&node.url], 20_000).messages().await.expect("both pages");
     let read: Vec<_> =
         messages.iter().map(|message| (&*message.id, message.pool.as_deref(), message.created.millis())).collect();
@@ -283,7 +289,7 @@ async fn lists_are_paged_and_unknown_fields_are_ignored() {
 async fn refusals_are_parsed_with_their_numbers() {
     const FULL: &str =
         r#"{"error":{"code":"quota_beyond_stack","message":"no room","numbers":{"asked_bytes":9,"free_bytes":4}}}"#;
-    let node = MockServer::scripted([Reaction::respond(409, FULL)]);
+    let node = MockServer::scripted([respond(409, FULL)]);
     let error = client(&[&node.url], 20_000).pool("web").await.expect_err("refused");
     assert!(
         matches!(error.refusal(), Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. })),
@@ -317,7 +323,7 @@ fn typed_writes_omit_unset_fields_and_send_null_to_remove_a_limit() {
 #[tokio::test]
 async fn typed_writes_carry_a_reason_and_an_idempotency_key_and_can_be_dry_runs() {
     const ROLE: &str = r#"{"name":"ops","rights":["view"],"builtin":false,"added_later":1}"#;
-    let node = MockServer::scripted([Reaction::respond(200, ROLE), Reaction::respond(204, "")]);
+    let node = MockServer::scripted([respond(200, ROLE), respond(204, "")]);
     let client = client(&[&node.url], 60_000).with_reason("order 7").expect("a valid reason");
     let role = client.put_role("ops", &types::RoleRights::new(["view"])).await.expect("a role");
     assert_eq!(role.rights, ["view"]);
@@ -350,4 +356,74 @@ async fn reports_make_way_when_a_node_closes_connections_before_the_handshake() 
     let left = Arc::default();
     let (delivery, ()) = tokio::join!(client.deliver_reports(&[], &left), close);
     assert_eq!(delivery.err().and_then(|error| error.retry_after()), Some(Duration::from_secs(30)));
+}
+
+fn unauthorized() -> Reaction {
+    respond(401, r#"{"error":{"code":"wrong_credentials","message":"invalid credentials","done":"no"}}"#)
+}
+
+#[tokio::test]
+async fn no_response_of_a_proxy_keeps_the_client_from_a_node() {
+    let node = MockServer::scripted([success()]);
+    for status in [200, 302, 400, 401, 403, 404, 413, 429, 500, 502, 503] {
+        let response = Response::new(status, r#"{"error":{"code":"not_found"}}"#).with_header("retry-after", "3600");
+        let proxy = MockServer::scripted([Reaction::Respond(response)]);
+        let delivered = client(&[&proxy.url, &node.url], 60_000).deliver(Request::post(["pools"])).await.unwrap();
+        assert_eq!((&delivered.reply.node, delivered.repeated), (&node.url, true), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_foreign_404_is_final_only_before_a_node_has_responded() {
+    let no_route = || Reaction::respond(404, "404 page not found");
+    let proxy = MockServer::scripted([no_route(), success(), no_route(), Reaction::respond(200, ""), success()]);
+    let client = client(&[&proxy.url], 60_000);
+
+    let error = client.send(Request::post(["pools"])).await.unwrap_err();
+    assert!(matches!(error, ClientError::Refused { status: 404, .. }), "{error:?}");
+    assert!(error.may_have_been_done() && error.node_status().is_none());
+
+    for _ in 0..2 {
+        assert_eq!(client.send(Request::post(["pools"])).await.unwrap().json().unwrap()["done"], 17);
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_may_remove_the_nodes_headers() {
+    let refusal = r#"{"error":{"code":"pool_exists","message":"it exists","done":"no"}}"#;
+    let proxy = MockServer::scripted([Reaction::respond(204, ""), Reaction::respond(409, refusal)]);
+    let client = client(&[&proxy.url], 60_000);
+    assert_eq!(client.send(Request::post(["pools"])).await.unwrap().status, 204);
+    assert_eq!(client.send(Request::post(["pools"])).await.unwrap_err().node_status(), Some(409));
+}
+
+#[tokio::test]
+async fn only_the_stored_result_of_its_key_settles_an_unknown_write() {
+    let full = r#"{"error":{"code":"quota_beyond_stack","numbers":{"asked_bytes":9,"free_bytes":4},"done":"no"}}"#;
+    let stored = Reaction::Respond(from_node(409, full).with_header("quartermaster-record", "7"));
+    let later = from_node(503, r#"{"error":{"code":"busy","done":"no"}}"#).with_header("retry-after", "3600");
+
+    for (second, is_unknown) in
+        [(unauthorized(), true), (Reaction::Respond(later), true), (respond(409, full), true), (stored, false)]
+    {
+        let proxy = MockServer::scripted([Reaction::respond(502, ""), second]);
+        let error = client(&[&proxy.url], 60_000).send(Request::post(["pools"])).await.unwrap_err();
+        assert_eq!(error.may_have_been_done(), is_unknown, "{error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_credential_is_replaced_but_never_repeated() {
+    let node = MockServer::scripted([unauthorized(), success(), unauthorized()]);
+    let bearer = |token| Credential::Bearer(Secret::new(token));
+    let client = client(&[&node.url], 60_000).with_credential(bearer("old"));
+    let client = client.with_credential_source(move || Some(bearer("new")));
+
+    client.send(Request::post(["pools"])).await.unwrap();
+    assert!(client.send(Request::post(["pools"])).await.unwrap_err().is_denied());
+
+    let requests = node.requests();
+    let sent: Vec<_> = requests.iter().filter_map(|request| request.header("authorization")).collect();
+    assert_eq!(sent, ["Bearer old", "Bearer new", "Bearer new"]);
+    assert_eq!(requests[0].header("idempotency-key"), requests[1].header("idempotency-key"));
 }

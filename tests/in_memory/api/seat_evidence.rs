@@ -1,11 +1,14 @@
 //! When the seats of a bound type are granted, and how much its jobs count.
 
 use hyper::HeaderMap;
+use quartermaster_core::domain::command::Command;
+use quartermaster_testkit::world::{seats, system};
+use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};
 use super::fixture::{PASSWORD, basic};
-use super::seat_bindings::{assert_checkpoint_round_trips, bound, states, take};
+use super::seat_bindings::{assert_checkpoint_round_trips, bind, bound, states, take};
 
 const INTERVAL: u64 = 30_000;
 
@@ -68,7 +71,7 @@ async fn a_lost_race_stops_grants_until_a_later_reading() {
 }
 
 #[tokio::test]
-async fn a_refused_job_keeps_its_place_and_a_successful_one_passes_its_seat_on() {
+async fn a_refused_job_keeps_its_place_and_a_successful_one_does_not() {
     let estate = bound(1, 0).await;
     let refused = take(&estate, 201, "a", 1).await;
     take(&estate, 202, "b", 1).await;
@@ -81,7 +84,64 @@ async fn a_refused_job_keeps_its_place_and_a_successful_one_passes_its_seat_on()
     finish(&estate, &again, Some("succeeded")).await;
     take(&estate, 202, "c", 1).await;
     take(&estate, 202, "a", 1).await;
-    assert_eq!(states(&estate).await, ["b held", "c waiting", "a waiting"]);
+    assert_eq!(states(&estate).await, ["b waiting", "c waiting", "a waiting"]);
+}
+
+async fn bound_under(rules: u32, issued: u64) -> Estate {
+    let estate = Estate::of_first_release();
+    estate.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules });
+    bind(&estate, 200, "sim", 0).await;
+    read(&estate, issued, 0, &[]).await;
+    estate
+}
+
+#[tokio::test]
+async fn only_rules_9_pass_a_seat_on_after_a_success_or_a_release() {
+    for (rules, expected) in [(9, "held"), (10, "waiting")] {
+        let estate = bound_under(rules, 1).await;
+        let first = take(&estate, 201, "a", 1).await;
+        let second = take(&estate, 202, "b", 1).await;
+        finish(&estate, &first, Some("succeeded")).await;
+        assert_eq!(states(&estate).await, [format!("b {expected}")]);
+
+        read(&estate, 1, 0, &[]).await;
+        read(&estate, 1, 1, &[("checked_out", "b", 1)]).await;
+        take(&estate, 202, "c", 1).await;
+        estate.ask(204, &format!("POST sessions/{}/release", second["seat"]), json!({})).await;
+        assert_eq!(states(&estate).await, [format!("c {expected}")]);
+    }
+}
+
+/// Takes a seat, and returns the length of its lease in minutes, which a heartbeat must not change.
+async fn lease_minutes(estate: &Estate, seat_type: &str, asks_for_short: bool) -> u64 {
+    let mut headers = HeaderMap::new();
+    headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a header"));
+    if asks_for_short {
+        headers.insert("quartermaster-lease", "short".parse().expect("a header"));
+    }
+    let body = json!({"type": seat_type}).to_string();
+    let (_, text) = estate.cluster.ask("POST", "/api/v1/sessions", headers, &body).await;
+    let seat: Seat = serde_json::from_str(&text).expect(&text);
+    assert_eq!(seat.bound, seat_type == "sim");
+
+    let renewed = estate.ask(200, &format!("POST sessions/{}/beat", seat.seat), json!({})).await;
+    assert_eq!(renewed["ends"], json!(seat.ends));
+    (seat.ends.expect("it has a lease").millis() - seat.since.millis()) / 60_000
+}
+
+#[tokio::test]
+async fn a_short_lease_only_replaces_the_default_of_a_bound_type_on_request() {
+    assert_eq!(lease_minutes(&bound_under(9, 9).await, "sim", true).await, 15);
+
+    let estate = bound_under(10, 9).await;
+    estate.install(seats("cad", "cad", 1, 0));
+    assert_eq!(lease_minutes(&estate, "sim", true).await, 2);
+    assert_eq!(lease_minutes(&estate, "sim", false).await, 15);
+    assert_eq!(lease_minutes(&estate, "cad", true).await, 15);
+    assert_checkpoint_round_trips(&estate);
+
+    estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 600_000})).await;
+    assert_eq!(lease_minutes(&estate, "sim", true).await, 10);
 }
 
 #[tokio::test]

@@ -224,3 +224,51 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_client::ClientConfig;
+    use quartermaster_client::environment::{Environment, Exchange, Failure};
+
+    use super::*;
+
+    /// Port 1 has trouble, and any other port is a node.
+    struct Network {
+        proxy_status: Option<u16>,
+    }
+
+    impl Environment for Network {
+        fn send(&self, request: reqwest::Request, _: tokio::time::Instant) -> Exchange<'_> {
+            let response = match (request.url().port(), self.proxy_status) {
+                (Some(1), None) => Err(Failure::NotConnected("the server closed the connection".to_owned())),
+                (Some(1), Some(status)) => Ok(hyper::Response::builder().status(status).header("retry-after", "60")),
+                _ => Ok(hyper::Response::builder().header("quartermaster-request-id", "1")),
+            };
+            Box::pin(async { Ok(response?.body(r#"{"results":[]}"#).unwrap().into()) })
+        }
+
+        fn wall_clock(&self) -> std::time::SystemTime {
+            std::time::UNIX_EPOCH
+        }
+
+        fn random(&self) -> u8 {
+            0
+        }
+    }
+
+    #[tokio::test]
+    async fn trouble_at_the_configured_address_leads_to_the_other_members() {
+        for proxy_status in [None, Some(401), Some(404), Some(503)] {
+            let folder = tempfile::tempdir().unwrap();
+            std::fs::write(folder.path().join(NODES), "http://127.0.0.1:2").unwrap();
+            let connect = || {
+                Client::in_environment(ClientConfig::new(["http://127.0.0.1:1"]), Arc::new(Network { proxy_status }))
+            };
+            let mut connection = Connection::new(connect, Disk::new(folder.path()), Vec::new());
+
+            let delivery = connection.report(&[], &Arc::default()).await.unwrap();
+            assert_eq!(delivery.repeated, proxy_status.is_some());
+            send(&Mutex::new(connection), Request::post(["sources", "eda", "readings"])).await.unwrap();
+        }
+    }
+}

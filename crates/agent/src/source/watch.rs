@@ -164,7 +164,7 @@ mod tests {
         let read = Checked { name: "lm".to_owned(), report: reading, why: String::new(), unclear: Vec::new() };
 
         for (code, expected) in [("bad_body", &[true, false][..]), ("bad_header", &[true])] {
-            let rejection = json!({ "error": { "code": code, "message": "any text" } }).to_string();
+            let rejection = json!({ "error": { "code": code, "message": "any text", "done": "no" } }).to_string();
             let node = MockServer::scripted([Reaction::respond(400, rejection)]);
             let dir = tempfile::tempdir().unwrap();
             let connect = || Client::new(ClientConfig::new([node.url.as_str()]));

@@ -53,7 +53,7 @@ impl Node {
 fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
     if request.line().starts_with("POST /api/v1/headroom") {
         // This is how the releases without that route respond.
-        return Reaction::respond(404, "");
+        return Reaction::respond(404, r#"{"error":{"code":"unknown_path","done":"no"}}"#);
     }
 
     let Body { reports } = serde_json::from_str(&request.body).expect("reports");
