@@ -265,6 +265,6 @@ impl JobSeats {
                 ));
             }
         };
-        join_all(self.slots.iter_mut().filter_map(|slot| slot.seat.take()).map(|seat| release(seat))).await;
+        join_all(self.slots.iter_mut().filter_map(|slot| slot.seat.take()).map(release)).await;
     }
 }
