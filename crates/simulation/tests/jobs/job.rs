@@ -40,6 +40,8 @@ pub(crate) struct Facts {
     pub(crate) renewed: BTreeMap<Name, u64>,
     pub(crate) last_frozen: Option<u64>,
     pub(crate) has_met_node: bool,
+    /// The number of requests that a proxy has rejected before that.
+    pub(crate) early_rejections: usize,
     pub(crate) was_released: bool,
     pub(crate) was_killed: bool,
     /// True if the server has refused the last run.

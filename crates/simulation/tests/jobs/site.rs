@@ -13,7 +13,7 @@ use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_replica::Page;
-use quartermaster_simulation::{Cluster, Path};
+use quartermaster_simulation::{Cluster, Fault, Path};
 use quartermaster_testkit::world::{self, START};
 use tokio::runtime::Runtime;
 
@@ -265,6 +265,9 @@ impl Site {
         let Job { path, facts, supervisor, .. } = &mut self.jobs[index];
         for sent in path.take_trace() {
             self.trace.push(format!("{} node{index} {} {:?}", self.now, sent.line, sent.fault));
+            if !facts.has_met_node && matches!(sent.fault, Some(Fault::Proxy { status: 300..500, .. })) {
+                facts.early_rejections += 1;
+            }
             if sent.fault.is_some() {
                 continue;
             }
