@@ -75,6 +75,7 @@ fn a_requeued_job_gets_the_same_input_or_is_not_requeued() {
         ("true | { cat; job; }", "end\nend\n"),
         ("cat deck | job", "one\ntwo\nend\n"),
         ("job <(cat deck)", "one\ntwo\nend\n"),
+        ("job '<&7' 7< <(cat deck)", "one\ntwo\nend\n"),
         ("job '<&7' 7<deck", "one\ntwo\nend\n"),
     ] {
         fs::write(cluster.path("seen"), "").unwrap();

@@ -361,6 +361,6 @@ fn a_resumed_job_waits_while_paused_and_can_be_cancelled() {
 
     let _rival = lose_seat();
     job.signal(Signal::TERM);
-    job.wait().exits(137);
+    job.wait().exits(143);
     assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0);
 }

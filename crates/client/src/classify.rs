@@ -4,8 +4,9 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
+use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::environment::Failure;
 use crate::{ApiError, ClientError, Request};
@@ -51,7 +52,7 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
     };
 
     // Health checks and metrics are not part of an API, and so lack the header.
-    let is_probe = !request.is_native() && (response.is_success() || response.status == 503);
+    let is_probe = !request.is_native() && (response.is_success() || response.status == 503) && !response.is_web_page();
     let ErrorBody { error, done } = response.error_body();
     let has_node_body = !error.code.is_empty() && done.is_some();
     if !(response.has_node_header() || has_node_body || is_probe) {
@@ -91,6 +92,18 @@ impl Response {
         (200..300).contains(&self.status)
     }
 
+    fn is_web_page(&self) -> bool {
+        self.body.starts_with(b"<")
+            || self.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"))
+    }
+
+    /// Returns true for a success that has the form of a node's, unlike a maintenance page.
+    pub(crate) fn could_be_node_success(&self, request: &Request) -> bool {
+        let expects_json = self.status != 204 && request.accept.is_none() && !request.is_download;
+        let has_form = !expects_json || serde_json::from_slice::<IgnoredAny>(&self.body).is_ok();
+        self.is_success() && has_form && !self.is_web_page()
+    }
+
     pub(crate) fn has_node_header(&self) -> bool {
         self.headers.contains_key(NODE_HEADER)
     }
@@ -107,6 +120,9 @@ impl Response {
 
     /// Returns the error for a foreign response. It has no code, so that nobody takes it for a node's.
     pub(crate) fn into_foreign_error(self) -> ClientError {
+        if self.is_success() {
+            return ClientError::Strange { why: self.describe_foreign(), node: self.address };
+        }
         let error = Box::new(ApiError { message: self.describe_foreign(), ..ApiError::default() });
         ClientError::Refused { retry_after: self.retry_after(), node: self.address, status: self.status, error }
     }

@@ -162,7 +162,7 @@ impl Client {
                     break;
                 }
             }
-            if let Some(result) = self.fall_back(&mut tries.round) {
+            if let Some(result) = self.fall_back(request, &mut tries.round) {
                 // The attempt that provides the result is not an earlier one.
                 *maybe_done &= was_unknown || self.inner.nodes.len() > 1;
                 return result;
@@ -217,12 +217,12 @@ impl Client {
     }
 
     /// Makes use of the foreign responses of a round in which no node has served the request.
-    fn fall_back(&self, round: &mut Round) -> Option<Result<Delivered, ClientError>> {
+    fn fall_back(&self, request: &Request, round: &mut Round) -> Option<Result<Delivered, ClientError>> {
         let mut contact = self.contact();
 
         // Behind a proxy that removes unknown headers, this is all that a success ever looks like.
         if !contact.gets_node_header
-            && let Some(index) = round.foreign.iter().rposition(Response::is_success)
+            && let Some(index) = round.foreign.iter().rposition(|one| one.could_be_node_success(request))
         {
             contact.has_met_node = true;
             return Some(Ok(round.foreign.swap_remove(index).into()));

@@ -427,3 +427,12 @@ async fn a_rejected_credential_is_replaced_but_never_repeated() {
     assert_eq!(sent, ["Bearer old", "Bearer new", "Bearer new"]);
     assert_eq!(requests[0].header("idempotency-key"), requests[1].header("idempotency-key"));
 }
+
+#[tokio::test]
+async fn a_maintenance_page_is_no_success() {
+    for body in ["<b>maintenance</b>", "OK", ""] {
+        let proxy = MockServer::scripted([Reaction::respond(200, body)]);
+        let error = client(&[&proxy.url], 60_000).logout().await.unwrap_err();
+        assert!(matches!(error, ClientError::Strange { .. }), "{error:?}");
+    }
+}

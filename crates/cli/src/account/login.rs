@@ -243,7 +243,8 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
 /// Revokes the token that a client signs in with. A token that is rejected already counts as revoked.
 async fn revoke_own(client: &Client) -> Result<(), ClientError> {
     match client.logout().await {
-        Ok(()) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
+        Ok(()) => Ok(()),
+        Err(error) if error.node_status() == Some(401) => Ok(()),
         Err(error) => Err(error),
     }
 }
@@ -255,7 +256,7 @@ async fn revoke_own(client: &Client) -> Result<(), ClientError> {
 async fn revoke_unless_shared(client: &Client, is_created: bool) -> Result<Option<Token>, ClientError> {
     if !is_created {
         let identity = match client.whoami().await {
-            Err(ClientError::Refused { status: 401, .. }) => return Ok(None),
+            Err(error) if error.node_status() == Some(401) => return Ok(None),
             result => result?,
         };
         if identity.provider.is_none()

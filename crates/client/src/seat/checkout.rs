@@ -43,9 +43,13 @@ impl Options {
         Instant::now() + request.wait.or(patience).unwrap_or_default().min(FOREVER)
     }
 
-    /// Returns the time for giving back what a failed checkout has got.
-    pub(super) fn cleanup_time(self, deadline: Instant) -> Duration {
-        if self.supervision.is_some() { CLEANUP_TIMEOUT.max(deadline - Instant::now()) } else { CLEANUP_TIMEOUT }
+    /// Returns the time for giving back what a failed checkout has got. A supervisor that has cancelled it may ask again.
+    pub(super) fn cleanup_time(self, deadline: Instant, error: &SeatError) -> Duration {
+        if self.supervision.is_some() && *error == SeatError::Cancelled {
+            CLEANUP_TIMEOUT.max(deadline - Instant::now())
+        } else {
+            CLEANUP_TIMEOUT
+        }
     }
 }
 
@@ -92,8 +96,8 @@ pub(super) async fn run(
     };
 
     // If leaving fails too, the seat or queue entry expires at the end of its lease.
-    if result.is_err() {
-        let _timed_out = timeout(options.cleanup_time(deadline), checkout.leave()).await;
+    if let Err(error) = &result {
+        let _timed_out = timeout(options.cleanup_time(deadline, error), checkout.leave()).await;
     }
     result
 }

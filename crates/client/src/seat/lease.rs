@@ -76,8 +76,8 @@ impl Lease {
             begun = lease.begin(deadline) => begun,
             () = cancel => Err(SeatError::Cancelled),
         };
-        if begun.is_err() {
-            let time = options.cleanup_time(deadline);
+        if let Err(error) = &begun {
+            let time = options.cleanup_time(deadline, error);
             drop(timeout(time, lease.release(None, time)).await);
         }
         begun.map(|()| lease)

@@ -4,23 +4,26 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{IsTerminal as _, stdin};
+use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt as _;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{OFlags, SeekFrom, seek, tell};
+use rustix::fs::{Mode, OFlags, SeekFrom, open, seek, tell};
 use rustix::io::{Errno, ioctl_fionread};
 
 const PIPE: &str = "its standard input is a pipe, which cannot be read twice; redirect it from a file or /dev/null";
 
 /// The state of a program's input before it starts.
 pub(super) struct Input {
-    standard: Standard,
+    standard: Position,
     /// An argument that names a pipe, as `<(command)` does.
     piped_argument: Option<String>,
-    other_offsets: BTreeMap<u32, u64>,
+    others: BTreeMap<u32, Position>,
 }
 
-enum Standard {
+/// How far a file descriptor has been read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Position {
     File {
         offset: u64,
     },
@@ -30,7 +33,9 @@ enum Standard {
     ClosedPipe {
         bytes: u64,
     },
-    OpenPipe,
+    OpenPipe {
+        bytes: u64,
+    },
 }
 
 impl Input {
@@ -41,13 +46,13 @@ impl Input {
         };
         let mut paths = arguments.iter().filter_map(|argument| argument.to_str()?.rsplit('=').next());
         let piped_argument = paths.find(|path| is_pipe(path)).map(str::to_owned);
-        Input { standard: Standard::mark(), piped_argument, other_offsets: other_offsets() }
+        Input { standard: Position::of_standard_input(), piped_argument, others: other_positions() }
     }
 
     /// Fails with the reason if the input can never be restored.
     pub(super) fn check(&self) -> Result<(), String> {
         match (&self.standard, &self.piped_argument) {
-            (Standard::OpenPipe, _) => Err(PIPE.to_owned()),
+            (Position::OpenPipe { .. }, _) => Err(PIPE.to_owned()),
             (_, Some(path)) => Err(format!("its argument {path} is a pipe, which cannot be read twice; use a file")),
             (_, None) => Ok(()),
         }
@@ -57,59 +62,68 @@ impl Input {
     pub(super) fn rewind(&self) -> Result<(), String> {
         self.check()?;
         match self.standard {
-            Standard::File { offset } => {
+            Position::File { offset } => {
                 seek(stdin(), SeekFrom::Start(offset)).map_err(|error| format!("cannot rewind its input: {error}"))?;
             }
-            Standard::ClosedPipe { bytes } if ioctl_fionread(stdin()) != Ok(bytes) => return Err(PIPE.to_owned()),
+            Position::ClosedPipe { bytes } if ioctl_fionread(stdin()) != Ok(bytes) => return Err(PIPE.to_owned()),
             _ => {}
         }
 
-        let now = other_offsets();
-        match self.other_offsets.iter().find(|(descriptor, offset)| now.get(descriptor) != Some(offset)) {
-            Some((descriptor, _)) => {
-                Err(format!("it has read from file descriptor {descriptor}; pass the file's name"))
+        // Programs leak idle pipes to their children, so here an empty one does not count as input.
+        let now = other_positions();
+        for (descriptor, before) in &self.others {
+            if now.get(descriptor) != Some(before) || matches!(before, Position::OpenPipe { bytes: 1.. }) {
+                return Err(format!("it may have read from file descriptor {descriptor}; pass the name of a file"));
             }
-            None => Ok(()),
         }
+        Ok(())
     }
 }
 
-impl Standard {
-    fn mark() -> Standard {
-        let input = stdin();
-        match tell(&input) {
-            _ if input.is_terminal() => return Standard::NothingToRestore,
-            Ok(offset) => return Standard::File { offset },
-            Err(Errno::BADF) => return Standard::NothingToRestore,
-            Err(_) => {}
+impl Position {
+    fn of_standard_input() -> Position {
+        match tell(stdin()) {
+            _ if stdin().is_terminal() => Position::NothingToRestore,
+            Ok(offset) => Position::File { offset },
+            Err(Errno::BADF) => Position::NothingToRestore,
+            Err(_) => Position::of_pipe(&stdin()),
         }
+    }
 
-        let mut pipe = [PollFd::new(&input, PollFlags::IN)];
-        if poll(&mut pipe, Some(&Timespec::default())).is_err() {
-            return Standard::OpenPipe;
+    fn of_pipe(pipe: &impl AsFd) -> Position {
+        let mut polled = [PollFd::new(pipe, PollFlags::IN)];
+        let result = poll(&mut polled, Some(&Timespec::default())).and_then(|_| ioctl_fionread(pipe));
+        let Ok(bytes) = result else { return Position::OpenPipe { bytes: u64::MAX } };
+
+        // A socket at its end is readable, but has no bytes.
+        let events = polled[0].revents();
+        if events.contains(PollFlags::HUP) || (events.contains(PollFlags::IN) && bytes == 0) {
+            return Position::ClosedPipe { bytes };
         }
-        let events = pipe[0].revents();
-        match ioctl_fionread(&input) {
-            // A socket at its end is readable, but has no bytes.
-            Ok(bytes) if events.contains(PollFlags::HUP) || (events.contains(PollFlags::IN) && bytes == 0) => {
-                Standard::ClosedPipe { bytes }
-            }
-            _ => Standard::OpenPipe,
-        }
+        Position::OpenPipe { bytes }
     }
 }
 
-/// Returns the offsets of the other read-only files that a program inherits. Without `/proc`, none are found.
-fn other_offsets() -> BTreeMap<u32, u64> {
-    let offset = |entry: fs::DirEntry| {
+/// Returns the other read-only file descriptors that a program inherits. Without `/proc`, none are found.
+fn other_positions() -> BTreeMap<u32, Position> {
+    let make_flags = std::env::var("MAKEFLAGS").unwrap_or_default();
+    let position = |entry: fs::DirEntry| {
         let descriptor: u32 = entry.file_name().to_str()?.parse().ok()?;
         let info = fs::read_to_string(entry.path()).ok()?;
         let field = |name| info.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
         let flags = OFlags::from_bits_retain(u32::from_str_radix(field("flags:")?, 8).ok()?);
-        if descriptor == 0 || flags.intersects(OFlags::CLOEXEC | OFlags::WRONLY | OFlags::RDWR) {
+        // `make -j` passes its job slots around in a pipe, as in `--jobserver-auth=3,4`.
+        let is_jobserver = make_flags.contains(&format!("={descriptor},"));
+        if descriptor == 0 || is_jobserver || flags.intersects(OFlags::CLOEXEC | OFlags::WRONLY | OFlags::RDWR) {
             return None;
         }
-        Some((descriptor, field("pos:")?.parse().ok()?))
+
+        let path = format!("/proc/self/fd/{descriptor}");
+        if !fs::metadata(&path).ok()?.file_type().is_fifo() {
+            return Some((descriptor, Position::File { offset: field("pos:")?.parse().ok()? }));
+        }
+        let pipe = open(&path, OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok()?;
+        Some((descriptor, Position::of_pipe(&pipe)))
     };
-    fs::read_dir("/proc/self/fdinfo").into_iter().flatten().flatten().filter_map(offset).collect()
+    fs::read_dir("/proc/self/fdinfo").into_iter().flatten().flatten().filter_map(position).collect()
 }

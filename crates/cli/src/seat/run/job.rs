@@ -33,8 +33,10 @@ pub(super) struct Job {
     exit: Option<(Outcome, Instant)>,
     /// A terminating signal that came too late for the program, and so applies to `seat run` itself.
     late_signal: Option<i32>,
-    /// The time of the last terminating signal.
-    cancelled: Option<Instant>,
+    /// The last terminating signal, and its time.
+    cancelled: Option<(i32, Instant)>,
+    /// The signal that the program has died of in effect, because it was paused and had to be killed instead.
+    unhandled_signal: Option<i32>,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
     /// The processes that we have sent SIGSTOP.
@@ -64,6 +66,7 @@ impl Job {
             exit: None,
             late_signal: None,
             cancelled: None,
+            unhandled_signal: None,
             group_terminated: None,
             paused: BTreeSet::new(),
         })
@@ -97,7 +100,8 @@ impl Job {
             }
             let is_due = stop_by.is_some_and(|stop_by| Instant::now() + POLL_INTERVAL >= stop_by);
             paused_since = is_paused.then(|| paused_since.unwrap_or_else(Instant::now));
-            let is_stuck = paused_since.is_some_and(|since| must_stop || self.cannot_handle_signal(since));
+            self.unhandled_signal = self.unhandled_signal.or_else(|| self.overdue_signal(paused_since?));
+            let is_stuck = (is_paused && must_stop) || self.unhandled_signal.is_some();
             if is_due || is_stuck || stopping_since.is_some_and(|since| since.elapsed() >= notice) {
                 running.keys().for_each(|pid| processes::signal(*pid, Signal::KILL));
                 platform::signal_program_group(self.program, Signal::KILL);
@@ -117,12 +121,12 @@ impl Job {
         }
     }
 
-    /// Returns true if a terminating signal has waited too long for the end of a pause. Schedulers send CONT and TERM
+    /// Returns the terminating signal that has waited too long for the end of a pause. Schedulers send CONT and TERM
     /// together, so a signal just before the pause counts too.
-    fn cannot_handle_signal(&self, paused_since: Instant) -> bool {
-        self.cancelled.is_some_and(|at| {
-            at + MAX_PAUSE_AFTER_SIGNAL >= paused_since && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL
-        })
+    fn overdue_signal(&self, paused_since: Instant) -> Option<i32> {
+        let (signal, at) = self.cancelled?;
+        let is_recent = at + MAX_PAUSE_AFTER_SIGNAL >= paused_since;
+        (is_recent && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL).then_some(signal)
     }
 
     /// Waits for a terminating signal after the job has ended.
@@ -150,13 +154,14 @@ impl Job {
         if self.late_signal == Some(SIGINT) {
             return Outcome::Interrupted;
         }
-        failure.or(self.exit.map(|(outcome, _)| outcome)).unwrap_or(Outcome::Exited(FAILED))
+        let own = self.unhandled_signal.map(Outcome::from_signal).or(self.exit.map(|(outcome, _)| outcome));
+        failure.or(own).unwrap_or(Outcome::Exited(FAILED))
     }
 
     fn handle(&mut self, received: &Received) {
         let Received { signal, reached_group } = *received;
         if self.terminating.contains(&signal) {
-            self.cancelled = Some(Instant::now());
+            self.cancelled = Some((signal, Instant::now()));
         }
         if signal == SIGTERM {
             self.group_terminated = reached_group.or(self.group_terminated);
