@@ -234,7 +234,9 @@ impl Client {
         // Retries help neither with wrong addresses, nor with a body that exceeds a proxy's limit.
         let is_hopeless = |one: &Response| one.status == 413 || (!contact.has_met_node && one.status < 500);
         if round.foreign.iter().all(is_hopeless) {
-            return Some(Err(round.foreign.swap_remove(0).into_foreign_error()));
+            // The request only counts as rejected if no address has accepted it.
+            let index = round.foreign.iter().position(Response::is_success).unwrap_or(0);
+            return Some(Err(round.foreign.swap_remove(index).into_foreign_error()));
         }
 
         // `None` is the smallest value, so proxies only get their delay if they all ask for one.
