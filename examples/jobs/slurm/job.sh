@@ -1,0 +1,9 @@
+#!/bin/sh
+#SBATCH --licenses=sim@quartermaster:1
+#SBATCH --time=2:00:00
+
+# Usage: sbatch job.sh PROGRAM [ARGUMENT ...]
+#
+# `exec` lets `seat run` return the seat when Slurm stops the job. `--wait` covers a seat that was taken after Slurm's
+# last update, and counts against the time limit.
+exec quartermaster seat run sim --wait 20m -- "$@"
