@@ -221,9 +221,9 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     /// Waits until a retry may succeed.
     async fn pause(&self, error: &ClientError, backoff: &mut Duration) {
         if is_unserved(error) {
-            // A node that asks for a delay also says why.
+            // Whoever has responded, a node or a proxy, also says why.
             let cause = match error.tried().last() {
-                Some(attempt) if error.retry_after().is_some() => attempt.why.clone(),
+                Some(attempt) if !matches!(error, ClientError::NoNode { .. }) => attempt.why.clone(),
                 _ => error.to_string(),
             };
             (self.progress)(&format!("waiting for the cluster: {cause}"));

@@ -1,7 +1,7 @@
 //! Determines which signals the program has already received, so that none is delivered twice.
 //!
 //! A signal for the wrapper alone (`kill PID`) must be forwarded. A signal for its process group (Ctrl-C, `kill %1`,
-//! `timeout`) or for every process (systemd, Slurm) reaches the program directly. The receiver of a signal cannot tell
+//! `timeout`) or for every process (systemd, `srun`) reaches the program directly. The receiver of a signal cannot tell
 //! these cases apart, so an idle process in the same group acts as a witness: if a signal kills it, the program got
 //! that signal too.
 
