@@ -50,7 +50,12 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
     let adjust = format!("usage adjust --day {today} --pool web");
 
     cluster.run(&format!("{adjust} --subtract 100 --reason typo")).exits(2).prints("needs a unit");
-    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).succeeds();
+    cluster.run(&format!("{adjust} --undo --reason typo")).succeeds().prints("no adjustment to remove");
+    cluster.run(&format!("{adjust} --subtract 30B --reason first")).succeeds();
+    cluster
+        .run(&format!("{adjust} --subtract 100B --reason typo"))
+        .succeeds()
+        .prints("replaced the adjustment of -30 B");
     cluster.run(&format!("{adjust} --undo --reason typo --dry-run")).succeeds();
     cluster.restart(0);
 
@@ -58,6 +63,11 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
         cluster.run(&format!("{command} --period recent")).succeeds().prints("200 B (reported 300 B)");
     }
     cluster.run("statement --period recent --by index").succeeds().prints("name no index");
+    cluster
+        .run("usage history --pool web -o csv")
+        .succeeds()
+        .prints("unadjusted_days")
+        .prints("leave out the adjustments");
     cluster.run("report make --period recent --out report.tar").succeeds();
     let report = std::fs::read(cluster.path("report.tar")).unwrap();
     assert!(String::from_utf8_lossy(&report).contains("by -100 bytes"));

@@ -131,7 +131,7 @@ pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
 #[doc(hidden)]
 pub use usage::Delivery;
-pub use usage::{Acknowledged, Report, ReportResult, Row};
+pub use usage::{Acknowledged, BacklogReport, Report, ReportResult, Row};
 
 /// Default timeout of a request, including all attempts: long enough for an election and a slow disk.
 pub const TIMEOUT: Duration = Duration::from_secs(15);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::send::Delivered;
+use super::types::Timestamp;
 use super::{AnsweringCluster, Client, ClientError, LeftClusters, Reply, Request};
 
 /// An amount of data that a slave indexed. Only `bytes` is required.
@@ -53,6 +54,26 @@ pub struct Report {
     /// Gauges, such as `ram_shards`.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub levels: std::collections::BTreeMap<String, u64>,
+}
+
+/// A report that is counted even if its day is already final.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BacklogReport {
+    /// The report. For a final day, it must have a `sequence`.
+    pub report: Report,
+    /// A value of [`LateUsageTerms::unsent_at`](crate::types::LateUsageTerms::unsent_at) that was received before the
+    /// report was first sent. It lets the cluster count the report even if it has forgotten the slave.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsent_at: Option<Timestamp>,
+}
+
+impl BacklogReport {
+    /// Wraps a report for [`Client::report_late`].
+    #[must_use]
+    pub const fn new(report: Report, unsent_at: Option<Timestamp>) -> BacklogReport {
+        BacklogReport { report, unsent_at }
+    }
 }
 
 /// The result for one report.
@@ -126,14 +147,41 @@ impl Client {
     /// # Errors
     /// See [`ClientError`]. The refusal of a single report is part of the response, not an error.
     pub async fn report(&self, reports: &[Report]) -> Result<Acknowledged, ClientError> {
-        read(&self.send(Request::report(reports)).await?, reports)
+        read(&self.send(Request::report(reports)).await?, reports.len())
+    }
+
+    /// Like [`Client::report`], but a report for a final day is added to that day's statement instead of being refused.
+    ///
+    /// # Errors
+    /// See [`ClientError`]. Nodes older than 0.6 respond with status 404, and newer ones with 409 until the upgrade is
+    /// finalized.
+    pub async fn report_late(&self, reports: &[BacklogReport]) -> Result<Acknowledged, ClientError> {
+        read(&self.send(Request::report_late(reports)).await?, reports.len())
     }
 
     /// Like [`Client::report`], but for the agent. Extends the timeouts for slow links, and skips nodes of the clusters
     /// in `left`.
     #[doc(hidden)]
     pub async fn deliver_reports(&self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
-        let mut request = Request::report(reports);
+        self.deliver_usage(Request::report(reports), reports.len(), left).await
+    }
+
+    /// Like [`Client::deliver_reports`], for [`Client::report_late`].
+    #[doc(hidden)]
+    pub async fn deliver_backlog(
+        &self,
+        reports: &[BacklogReport],
+        left: &Arc<LeftClusters>,
+    ) -> Result<Delivery, ClientError> {
+        self.deliver_usage(Request::report_late(reports), reports.len(), left).await
+    }
+
+    async fn deliver_usage(
+        &self,
+        mut request: Request,
+        reports: usize,
+        left: &Arc<LeftClusters>,
+    ) -> Result<Delivery, ClientError> {
         let bytes = request.body.as_ref().map_or(0, |(_, body)| body.len() as u64);
         request = request.waiting(time_for(bytes));
         request.asks_for_nodes = true;
@@ -149,10 +197,10 @@ const fn time_for(bytes: u64) -> Duration {
 }
 
 /// Parses the response, and checks that it has one result for each report.
-fn read(reply: &Reply, reports: &[Report]) -> Result<Acknowledged, ClientError> {
+fn read(reply: &Reply, reports: usize) -> Result<Acknowledged, ClientError> {
     let response: Acknowledged = reply.read()?;
-    if response.results.len() != reports.len() {
-        let why = format!("{} results for {} reports", response.results.len(), reports.len());
+    if response.results.len() != reports {
+        let why = format!("{} results for {reports} reports", response.results.len());
         return Err(ClientError::Strange { node: reply.node.clone(), why });
     }
     Ok(response)

@@ -6,7 +6,7 @@ use quartermaster_api::response::Response;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_presentation::csv;
 use quartermaster_presentation::fields::{name, names};
-use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow};
+use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow, days_text};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -76,6 +76,7 @@ const LISTS: [(&str, &[&str]); 17] = [
         names!(Pool:
             name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation
             slave_count violating_slaves fixed created description slaves state owner literal_slaves gate
+            adjusted_bytes
         ),
     ),
     (
@@ -126,6 +127,7 @@ const LISTS: [(&str, &[&str]); 17] = [
             name!(UsageDay.state),
             name!(UsageRow.reported_bytes),
             "unknown_days",
+            name!(UsageHistory.unadjusted_days),
         ],
     ),
 ];
@@ -140,12 +142,14 @@ struct Reader {
     last_record: u64,
     /// The days whose usage is unknown. They may have no rows, so every row lists them.
     unknown_days: String,
+    /// Likewise, the days whose adjustments or late usage the rows leave out.
+    unadjusted_days: String,
 }
 
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     match file {
         "statement.csv" => return period_form::export(visit, statement::request(visit)).await,
-        "renewals.csv" => return period_form::export(visit, renewals::request(visit)).await,
+        "renewals.csv" => return period_form::export(visit, renewals::load(visit).await?.0).await,
         _list => {}
     }
     let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;
@@ -159,11 +163,13 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     };
     let mut stem = format!("{list}-{}", visit.clock.days_ago(0));
     let mut unknown_days = String::new();
+    let mut unadjusted_days = String::new();
     let first = if list == "usage" {
         let days = Url::api("usage/days").with("from", visit.param("from")).with("to", visit.param("to"));
         let days = days.with("by", visit.param("by")).with("pool", visit.param("pool"));
         let period: UsageHistory = visit.api.get(days.clone().with("limit", 1)).await?;
         unknown_days = DayState::Unknown.days_in(&period.states);
+        unadjusted_days = days_text(&period.unadjusted_days);
         let by: String = visit.param("by").chars().filter(char::is_ascii_lowercase).take(MAX_NAME_CHARS).collect();
         stem = format!("usage-by-{}-{}-to-{}", if by.is_empty() { "pool" } else { &by }, period.from, period.to);
         days.with("from", period.from).with("to", period.to)
@@ -171,7 +177,8 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
         FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name))).with("limit", CHUNK)
     };
     let last_record = visit.api.cx.replica.status().applied_seq;
-    let mut reader = Reader { api: visit.api.clone(), list, next: Some(first), last_record, unknown_days };
+    let mut reader =
+        Reader { api: visit.api.clone(), list, next: Some(first), last_record, unknown_days, unadjusted_days };
     // Fetch the first chunk before the response starts, so that an error can still become an error page.
     text.extend(reader.chunk().await?.iter().map(|row| line(row, columns)));
     let (sender, mut receiver) = mpsc::channel(1);
@@ -250,6 +257,7 @@ impl Reader {
             row[name!(UsageDay.day)] = date.into();
             row[name!(UsageDay.state)] = json!(day.state);
             row["unknown_days"] = json!(self.unknown_days);
+            row[name!(UsageHistory.unadjusted_days)] = json!(self.unadjusted_days);
         }
         Ok(rows)
     }

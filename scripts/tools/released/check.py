@@ -16,7 +16,14 @@ from testkit.web import Response
 
 from released import exits, pair, questions, rules_8, rules_9, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import CORRECTED_RELEASES, correct_accounting, correct_defaults, correct_metrics, corrected
+from released.corrections import (
+    CORRECTED_RELEASES,
+    correct_accounting,
+    correct_defaults,
+    correct_demand,
+    correct_metrics,
+    corrected,
+)
 from released.opened import Opened, opened, unpack
 from released.record import scraped_metrics, seen, shown
 
@@ -56,6 +63,8 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
     correct_defaults(promised["commands"])
+    for one in asked:
+        correct_demand(one)
     if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
             correct_accounting(one)

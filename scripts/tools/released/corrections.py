@@ -102,6 +102,13 @@ def correct_accounting(one: Question) -> None:
             correct_period(view)
 
 
+def correct_demand(one: Question) -> None:
+    """Corrects the peak demand of version 0.5, which added unused quotas to the 67,135,721 bytes of the busiest day."""
+    old = "152.1 MB, including the unused quota of fixed-size pools"
+    if one["path"].startswith("/api/v1/renewals?"):
+        one["answer"] = json.loads(json.dumps(one["answer"]).replace(old, "64.1 MB"))
+
+
 def correct_period(view: dict[str, Any]) -> None:
     view["notes"] = VARIES
     if coverage := view["volume_coverage"]:

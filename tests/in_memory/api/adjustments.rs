@@ -9,7 +9,7 @@ use super::statements::csv;
 
 const FIRST_DAY: &str = "from=2026-11-22&to=2026-11-22";
 
-async fn adjust(estate: &Estate, user: &str, body: Value) -> u16 {
+pub(super) async fn adjust(estate: &Estate, user: &str, body: Value) -> u16 {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic(user, PASSWORD).parse().expect("a header"));
     headers.insert("content-type", "application/json".parse().expect("a header"));
@@ -126,4 +126,26 @@ async fn indexes_and_daily_totals_outlast_the_retention() {
         ["2026-11-21 unknown", "2026-12-28 final", "2026-12-31 provisional"]
     );
     assert_eq!(estate.get(&format!("usage/days?{FIRST_DAY}&by=host")).await["states"][0]["state"], "unknown");
+}
+
+#[tokio::test]
+async fn views_that_leave_out_an_adjustment_say_so() {
+    let estate = with_typo().await;
+    estate.run_until(5 * DAY);
+    assert_eq!(adjust(&estate, "admin", json!({"day": "2026-11-22", "pool": "web", "bytes": -7_992})).await, 204);
+
+    let by_index = format!("statement?{FIRST_DAY}&by=index");
+    assert_eq!(estate.get(&by_index).await["volume_coverage"]["final"], false);
+    assert_eq!(estate.get(&format!("statement?{FIRST_DAY}")).await["volume_coverage"]["final"], true);
+    let rows = csv(&estate, &by_index).await;
+    assert!(rows[3].contains("\"excluded_adjustment\"") && rows[3].contains(",-7992,"), "{rows:?}");
+
+    for view in ["days?period=recent", "totals?period=recent", "top?day=2026-11-22", "changes?day=2026-11-22"] {
+        for grouping in ["pool=web", "by=index", "by=slave"] {
+            assert_eq!(estate.get(&format!("usage/{view}&{grouping}")).await["unadjusted_days"], json!(["2026-11-22"]));
+        }
+        for grouping in ["by=pool".to_owned(), format!("pool={REST}")] {
+            assert_eq!(estate.get(&format!("usage/{view}&{grouping}")).await["unadjusted_days"], Value::Null);
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::license;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, HOUR, lines};
 use super::fixture::{BEGIN, Cluster};
@@ -47,4 +47,49 @@ async fn at_most_three_items_of_one_kind_are_listed() {
         estate.report(name, 2).await;
     }
     assert_eq!(listed(&estate).await[..4], ["a", "b", "c", "null"].map(|name| format!("pool_over_quota {name}")));
+}
+
+async fn unmatched(estate: &Estate) -> Vec<String> {
+    let all = lines(&estate.get("attention").await["items"], &["kind", "text"]);
+    all.iter().filter_map(|line| line.strip_prefix("pool_entry_unmatched ")).map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn a_pool_gets_the_usage_of_a_host_name_in_either_order() {
+    for (entry, reports_first) in [("web-1", false), ("web-1", true), ("web-*", false), ("web-*", true)] {
+        let estate = Estate::new();
+        if reports_first {
+            estate.report("web-1", 1).await;
+        }
+        estate.pool("web", 100, entry).await;
+        assert!(unmatched(&estate).await.is_empty());
+
+        estate.report("web-1", 5).await;
+        assert_eq!(estate.get("pools/web").await["used_bytes"], 5);
+    }
+}
+
+#[tokio::test]
+async fn a_pool_entry_that_matches_only_a_label_or_another_spelling_is_named() {
+    let guid = "6A4D2A0C-5F0E-4B1B-9C3E-1D2B7A90F001";
+    for (entry, slave, what) in [
+        ("web-1", guid, "the label"),
+        ("web-*", guid, "the label"),
+        ("web-*", "WEB-1", "another spelling"),
+        ("web-1", "web-1.example.com", "another spelling"),
+    ] {
+        let estate = Estate::new();
+        estate.pool("web", 100, entry).await;
+        for _ in 0..2 {
+            estate.report_rows(slave, json!([{"bytes": 5, "host": "web-1"}])).await;
+        }
+        assert_eq!(estate.get("pools/web").await["used_bytes"], 0);
+        assert_eq!(
+            unmatched(&estate).await,
+            [format!("pool web lists {entry}, which matches only {what} of slave {slave}")]
+        );
+
+        estate.ask(200, "PATCH pools/web", json!({"slaves": [entry, slave]})).await;
+        assert!(unmatched(&estate).await.is_empty());
+    }
 }

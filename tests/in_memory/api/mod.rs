@@ -14,6 +14,7 @@ mod gates;
 mod headroom;
 mod journal;
 mod journal_filters;
+mod late_usage;
 mod limits;
 mod lock_outs;
 mod logins;

@@ -91,3 +91,21 @@ async fn a_source_must_have_been_read_all_day() {
         assert_eq!(estate.get("renewals").await["licenses"][0]["verdict"]["result"], "unknown");
     }
 }
+
+#[tokio::test]
+async fn pools_that_were_created_later_do_not_make_a_quota_short() {
+    let estate = Estate::new();
+    estate.report("s1", 400).await;
+    estate.at(DAY);
+    estate.pool("web", 450, "s1").await;
+    estate.pool("shop", 300, "s2").await;
+
+    let view = "renewals?from=2026-11-22&to=2026-11-22";
+    let reason = "The busiest day needed 400 B. Today's fixed-size pools (web, shop) leave 250 B for the MAX pool, which \
+                  used up to 400 B.";
+    let expected = json!({"result": "unknown", "reason": reason, "observed_days": 1});
+    assert_eq!(estate.get(view).await["stacks"][0]["verdict"], expected);
+
+    estate.ask(200, "PATCH pools/shop", json!({"quota": 150})).await;
+    assert_eq!(estate.get(view).await["stacks"][0]["verdict"]["result"], "enough");
+}

@@ -1,4 +1,4 @@
-//! Confirms the verdict "enough" by replaying a history's requests without the license.
+//! Confirms the verdicts "enough" and "short" by replaying a history's requests without the license.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,7 @@ use crate::api::fixture::HASH;
 
 const DAYS: u32 = 3;
 const STEPS_PER_DAY: u64 = 8;
+const WEB_QUOTA: u64 = 30;
 const AUTOMATIC_POOL: &str = "auto_generated_pool_enterprise";
 
 #[derive(Clone, Copy, PartialEq)]
@@ -128,7 +129,7 @@ impl Run {
                 let create = CreatePool {
                     pool: "web".into(),
                     stack: "enterprise".into(),
-                    quota: Quota::Bytes(30),
+                    quota: Quota::Bytes(WEB_QUOTA),
                     members,
                     description: "".into(),
                     owner: None,
@@ -178,14 +179,16 @@ impl Run {
         }
     }
 
-    /// A pool of a fixed size may exceed it, because no license would change that.
+    /// A pool of a fixed size may exceed it, because no license would change that. The automatic pool must fit beside the
+    /// pools that exist at the end, because a renewal has to serve those.
     fn check_volume(&mut self) {
         let state = &self.world.ledger.state;
+        let quota = state.licensing.stacks["enterprise"].quota_bytes;
+        let left = if state.pools.by_name.contains_key("web") { quota - WEB_QUOTA } else { quota };
+        let automatic = state.pools.by_name.get(AUTOMATIC_POOL);
         for totals in state.usage.days.values() {
-            let mut automatic =
-                totals.pools.iter().filter(|(uid, _)| state.pools.histories[*uid].name == AUTOMATIC_POOL);
-            self.served[1] &= totals.bytes <= state.licensing.stacks["enterprise"].quota_bytes;
-            self.served[1] &= !automatic.any(|(_, used)| used.is_over());
+            let used = automatic.and_then(|pool| totals.pools.get(&pool.uid)).map_or(0, |used| used.used_bytes);
+            self.served[1] &= totals.bytes <= quota && used <= left;
         }
     }
 
@@ -217,4 +220,24 @@ fn every_enough_is_confirmed_by_a_replay() {
 
     println!("{counts:?}");
     assert_eq!(counts.len(), 6, "a verdict never occurred: {counts:?}");
+}
+
+#[test]
+fn every_short_volume_is_confirmed_by_a_replay() {
+    let first = setting("QM_FIRST_SEED", 1);
+    let mut short = 0;
+    for seed in first..first + setting("QM_HISTORIES", 0).max(200) {
+        let [_, verdict] = Run::play(seed, false, Variant::Original).verdicts();
+        let is_short = verdict.result == Sufficiency::Short;
+        short += u64::from(is_short);
+
+        // Installing a license can recreate the automatic pool, so the replay may have more usage outside pools.
+        let state = Run::play(seed, false, Variant::WithoutLicenses).world.ledger.state;
+        let quota = state.licensing.stacks["enterprise"].quota_bytes;
+        let was_over = state.usage.days.values().any(|day| day.bytes > quota);
+        let pools_were_over = state.usage.days.values().any(|day| day.bytes - day.unpooled_bytes > quota);
+        assert!(was_over || !is_short, "seed {seed}: the replay stayed within the quota: {verdict:?}");
+        assert!(is_short || !pools_were_over, "seed {seed}: the replay exceeded the quota: {verdict:?}");
+    }
+    assert!(short > 0, "no history was short");
 }

@@ -343,6 +343,10 @@ pub static ROUTES: &[Route] = &[
         .response(one_or_lines::<schema::UsageAnswer>())
         .quick()
         .long(),
+    async_route("POST", "/api/v1/usage/late", REPORT_USAGE, |call| Box::pin(usage::late::report(call)))
+        .operation("reportLateUsage", "Report a backlog of usage that may reach into days that are final")
+        .request(one::<schema::Backlog>())
+        .response(one::<schema::UsageAnswer>()),
     async_route("POST", "/api/v1/headroom", REPORT_USAGE, |call| Box::pin(headroom::get(call)))
         .operation("getHeadroom", "Show the pools that your slaves are counted in, with today's usage and quotas")
         .read_only()

@@ -1,10 +1,12 @@
 //! `usage adjust`: corrects the usage of a day.
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Date, NewAdjustment};
+use quartermaster_client::types::{Date, NewAdjustment, UsageAdjustment};
+use quartermaster_client::{Client, ClientError, Period, StatementScope};
 use quartermaster_types::quantity::{self, human};
 
 use super::period::parse_date;
+use crate::print::plain;
 use crate::{Context, Failure};
 
 const EXAMPLES: &str = "\
@@ -53,14 +55,39 @@ impl Adjust {
         let bytes = self.add.unwrap_or(0) - self.subtract.unwrap_or(0);
         let mut adjustment = NewAdjustment::new(self.day, self.pool, bytes);
         adjustment.index = self.index;
-        context.client.connect()?.adjust_usage(&adjustment).await?;
 
+        let client = context.client.connect()?;
+        let before = replaced_by(&client, &adjustment).await?;
+        client.adjust_usage(&adjustment).await?;
+
+        let done = match (before.as_deref(), bytes) {
+            (Some([]), 0) => "there was no adjustment to remove".to_owned(),
+            (Some([]), _) => "set the adjustment".to_owned(),
+            (Some([old, ..]), 0) => format!("removed the adjustment of {} ({})", old.change(), plain(&old.reason)),
+            (Some([old, ..]), _) => format!("replaced the adjustment of {} ({})", old.change(), plain(&old.reason)),
+            (None, 0) => "removed the adjustment, if there was one".to_owned(),
+            (None, _) => "set the adjustment, in place of any earlier one".to_owned(),
+        };
         let day = self.day;
-        let done = if bytes == 0 { "removed" } else { "set" };
-        context.out.say(&format!("{done} the adjustment; see quartermaster statement --from {day} --to {day}"));
+        context.out.say(&format!("{done}; see quartermaster statement --from {day} --to {day}"));
         context.out.say("note: warnings and true-up reports still follow the reported usage");
         Ok(())
     }
+}
+
+/// Returns the adjustments that a new one replaces, or `None` if the caller cannot read them.
+async fn replaced_by(client: &Client, new: &NewAdjustment) -> Result<Option<Vec<UsageAdjustment>>, Failure> {
+    let statement = match client.statement(Period::Between(new.day, new.day), &StatementScope::All, None).await {
+        // If the day is invalid or the node is too old, the adjustment itself gets the more helpful error.
+        Err(ClientError::Refused { status: 400 | 403 | 404, .. }) => return Ok(None),
+        other => other?,
+    };
+
+    let mut replaced = statement.adjustments;
+    replaced.retain(|old| !old.late && old.pool == new.pool && old.index == new.index);
+    // The owner of a pool gets a statement without the other pools.
+    let is_visible = !replaced.is_empty() || statement.pools.iter().any(|pool| pool.name == new.pool);
+    Ok(is_visible.then_some(replaced))
 }
 
 /// Formats a volume, and the reported one if an adjustment has changed it.

@@ -1,7 +1,9 @@
 //! `statement`: who used how much in a period, and what each of them pays.
 
 use clap::Args;
-use quartermaster_client::types::{Cents, PeriodPreset, Statement, StatementHolder, hours_text, percent_text};
+use quartermaster_client::types::{
+    Cents, PeriodPreset, Statement, StatementHolder, UsageAdjustment, hours_text, percent_text,
+};
 use quartermaster_client::{Request, StatementScope};
 use quartermaster_types::quantity::human;
 
@@ -67,7 +69,8 @@ fn tables(statement: &Statement) -> Vec<String> {
     if !statement.indexes.is_empty() {
         all.push(format!("Volume: {}\n{}", human(statement.used_bytes), indexes(statement)));
     }
-    all.push(adjustments(statement));
+    all.push(adjustments("ADJUSTMENT", &statement.adjustments));
+    all.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {} seat-hours\n", plain(&seats.product), hours_text(seats.held_ms));
         all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
@@ -106,12 +109,12 @@ fn indexes(statement: &Statement) -> String {
     with_cost(&["INDEX", "USED", "SHARE"], rows.collect(), &[1, 2])
 }
 
-fn adjustments(statement: &Statement) -> String {
-    let rows = statement.adjustments.iter().map(|one| {
+fn adjustments(head: &str, all: &[UsageAdjustment]) -> String {
+    let rows = all.iter().map(|one| {
         let pool = plain(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
         vec![one.day.to_string(), pool, format_cell(&one.index, Kind::Plain), one.change(), plain(&one.reason)]
     });
-    grid(&["DAY", "POOL", "INDEX", "ADJUSTMENT", "REASON"], rows.collect(), &[3])
+    grid(&["DAY", "POOL", "INDEX", head, "REASON"], rows.collect(), &[3])
 }
 
 fn holders(head: &str, unnamed: &str, holders: &[StatementHolder]) -> String {

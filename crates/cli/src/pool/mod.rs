@@ -117,7 +117,7 @@ pub(super) enum PoolCommand {
     },
 }
 
-const COLUMNS: [Field; 10] = [
+const COLUMNS: [Field; 11] = [
     ("NAME", pointer!(Pool.name), Kind::Plain),
     ("STACK", pointer!(Pool.stack), Kind::Plain),
     ("QUOTA", pointer!(Pool.quota_bytes), Kind::Quota),
@@ -128,6 +128,7 @@ const COLUMNS: [Field; 10] = [
     ("STATE", pointer!(Pool.state), Kind::Plain),
     ("OWNER", pointer!(Pool.owner), Kind::Plain),
     ("GATE", pointer!(Pool.gate), Kind::Gate),
+    ("ADJUSTED", pointer!(Pool.adjusted_bytes), Kind::Bytes),
 ];
 
 /// The columns of table output, most useful first, because a narrow terminal drops the last ones.
@@ -135,6 +136,16 @@ const TABLE_COLUMNS: [Field; 10] = [
     COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], COLUMNS[7], COLUMNS[9], COLUMNS[4], COLUMNS[5], COLUMNS[6],
     COLUMNS[8],
 ];
+
+/// Returns the columns of table output, with the adjusted usage after the reported one if any pool has an adjustment.
+fn table_columns(pools: &serde_json::Value) -> Vec<Field> {
+    let mut columns = TABLE_COLUMNS.to_vec();
+    let mut items = pools["items"].as_array().into_iter().flatten();
+    if items.any(|pool| pool.pointer(pointer!(Pool.adjusted_bytes)).is_some_and(serde_json::Value::is_u64)) {
+        columns.insert(4, COLUMNS[10]);
+    }
+    columns
+}
 
 pub(super) const FIELDS: [Field; 19] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
@@ -166,8 +177,8 @@ impl PoolCommand {
                 warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
                 let request = Request::pools().query("all", true).maybe("stack", stack);
                 let pools = search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?;
-                let columns = if context.out.is_table() { &TABLE_COLUMNS } else { &COLUMNS };
-                context.out.if_empty("no pools found").list(&pools, columns)
+                let columns = if context.out.is_table() { table_columns(&pools) } else { COLUMNS.to_vec() };
+                context.out.if_empty("no pools found").list(&pools, &columns)
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {

@@ -2,7 +2,9 @@
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
-use quartermaster_client::types::{Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow};
+use quartermaster_client::types::{
+    Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow, days_text, unadjusted_note,
+};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::{name, pointer};
@@ -109,8 +111,11 @@ impl History {
             let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes)));
             out.say(&format!("{}: {} total{}", top.day, format_cell(top.bytes, Kind::Bytes), over.unwrap_or_default()));
             say_if_not_kept(top.day, Some(top.kept_from));
+            say_if_unadjusted(&top.unadjusted_days);
             let rows = top.rows(pointer!(UsageTop.rows));
-            return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
+            return out.either(&top.json, || {
+                if out.is_csv() { usage_csv(rows, &TOP, &top.unadjusted_days) } else { top_table(&top) }
+            });
         }
 
         let request = self.period.add_to(self.grouping.add_to(Request::usage_days(), &client).await?, &client).await?;
@@ -124,8 +129,13 @@ impl History {
                 DayState::Unknown.days_in(&history.states)
             ));
         }
+        say_if_unadjusted(&history.unadjusted_days);
         out.either(&history.json, || {
-            if out.is_csv() { csv::csv(&day_rows(&history), &DAY) } else { history_table(&history) }
+            if out.is_csv() {
+                usage_csv(&day_rows(&history), &DAY, &history.unadjusted_days)
+            } else {
+                history_table(&history)
+            }
         })
     }
 }
@@ -137,13 +147,14 @@ impl Changes {
         let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
         out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));
+        say_if_unadjusted(&changes.unadjusted_days);
         let row = |row: &UsageChange| {
             let name = format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
             vec![name, format_cell(row.before_bytes, Kind::Bytes), format_cell(row.used_bytes, Kind::Bytes)]
         };
         out.either(&changes.json, || {
             if out.is_csv() {
-                return csv::csv(changes.rows(pointer!(UsageChanges.rows)), &CHANGE);
+                return usage_csv(changes.rows(pointer!(UsageChanges.rows)), &CHANGE, &changes.unadjusted_days);
             }
             print::grid(&["NAME", "A WEEK BEFORE", "USED"], changes.rows.iter().map(row).collect(), &[1, 2])
         })
@@ -155,6 +166,25 @@ fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
     if let Some(first) = kept_from.filter(|first| day < *first) {
         print::say(&format!("note: no usage data is available before {first}"));
     }
+}
+
+fn say_if_unadjusted(days: &[Date]) {
+    if let Some(note) = unadjusted_note(days) {
+        print::say(&format!("note: {note}"));
+    }
+}
+
+/// Formats rows as CSV. A day that has only late usage has no row, so every row lists the unadjusted days.
+fn usage_csv(rows: &[Value], columns: &[Field], unadjusted_days: &[Date]) -> String {
+    let days = days_text(unadjusted_days);
+    let mut rows = rows.to_vec();
+    for row in &mut rows {
+        row[name!(UsageHistory.unadjusted_days)] = json!(days);
+    }
+
+    let mut columns = columns.to_vec();
+    columns.push(("UNADJUSTED DAYS", pointer!(UsageHistory.unadjusted_days), Kind::Plain));
+    csv::csv(&rows, &columns)
 }
 
 fn top_table(top: &UsageTop) -> String {

@@ -16,7 +16,7 @@ use crate::types::{
     SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges,
     SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
 };
-use crate::{Client, ClientError, Report, Request};
+use crate::{BacklogReport, Client, ClientError, Report, Request};
 
 macro_rules! writes {
     ($($(#[$doc:meta])* fn $name:ident($($arg:ident: $type:ty),*) $(-> $response:ty)? $request:block)*) => {
@@ -367,5 +367,11 @@ impl Request {
     #[must_use]
     pub fn report(reports: &[Report]) -> Request {
         Request::post(["usage"]).json(&json!({ "reports": reports }))
+    }
+
+    /// Returns the request that [`Client::report_late`] sends.
+    #[must_use]
+    pub fn report_late(reports: &[BacklogReport]) -> Request {
+        Request::post(["usage", "late"]).json(&json!({ "reports": reports }))
     }
 }

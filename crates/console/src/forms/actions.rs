@@ -37,7 +37,8 @@ const SLAVES: Field = field(
     "slaves",
     "Slaves",
     Kind::Slaves,
-    "One label, GUID or pattern such as web-* per line. * accepts all slaves that no other pool matches.",
+    "One slave id (usually the host name) or pattern such as web-* per line. Patterns never match labels, and a label \
+     works only for a slave that has already reported. * accepts all slaves that no other pool matches.",
 );
 const OWNER: Field = field(
     name!(Pool.owner),

@@ -55,6 +55,9 @@ fn place(visit: &Visit, item: &AttentionItem) -> Cell {
         (Topic::License, None) => screen("Licenses", "licenses"),
         (Topic::Agent, host) => Cell::text(host.unwrap_or_default()),
         (Topic::Token, _) => screen("Tokens", "people"),
+        (Topic::Stack, _) if item.kind.starts_with("late_usage") => {
+            Cell::text("Statement").link(visit.page("statement").with("period", "last-90-days"))
+        }
         (Topic::Stack, _) => screen("Usage", "usage"),
         (Topic::Pool, None) => Cell::text("Pools").link(visit.page("pools").with("sort", "pools.-Used today")),
         (Topic::Slave, None) => {

@@ -15,6 +15,8 @@ use crate::visit::Visit;
 const MAX_STACKS: usize = 1_000;
 /// Maximum number of days that are drawn as boxes.
 const MAX_BOXES: u16 = 60;
+/// Maximum number of ids and patterns that a pool's page shows.
+const MAX_ENTRIES: usize = 20;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
@@ -77,11 +79,26 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .links(visit.actions(gate_actions(&pool), name))
         .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
+        .section(entries(&pool))
         .section(usage::of_pool(visit, name).await.links(more))
         .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
         .section(of_slaves)
         .section(of_sourcetypes)
         .section(slaves(visit, name).await))
+}
+
+/// Shows the ids and patterns that a pool lists, which need not match any slave yet.
+fn entries(pool: &Pool) -> Section {
+    let section = Section::new("Slave ids and patterns");
+    if pool.slaves.is_empty() {
+        return section.block(Block::Empty("This pool lists no slaves."));
+    }
+
+    let mut text = joined(pool.slaves.iter().take(MAX_ENTRIES));
+    if pool.slaves.len() > MAX_ENTRIES {
+        text += &format!(" and {} more", pool.slaves.len() - MAX_ENTRIES);
+    }
+    section.block(Block::text(text))
 }
 
 pub(super) async fn slave(visit: &Visit) -> Result<Page> {
@@ -114,7 +131,11 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         only: &[("pool", pool)],
         filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
         heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
-        empty: "No slaves yet. A slave appears after its first report.",
+        empty: if pool.is_empty() {
+            "No slaves yet. A slave appears after its first report."
+        } else {
+            "No slave has reported to this pool yet. A pool matches the exact id of a slave, not its label."
+        },
         orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
         sorted_by: "-Used today",
     };

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{
-    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, hours_text, percent_text,
+    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, hours_text, percent_text,
 };
 use quartermaster_types::quantity::human;
 
@@ -53,7 +53,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
         .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
-        .section((!statement.adjustments.is_empty()).then(|| adjustments(&statement)));
+        .section(adjustments("Adjustments", &statement.adjustments))
+        .section(adjustments("Not included", &statement.excluded_adjustments));
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
         if seats.held_ms == 0 {
@@ -134,15 +135,21 @@ fn indexes(statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
 }
 
-fn adjustments(statement: &Statement) -> Section {
-    let rows = statement.adjustments.iter().take(MAX_ROWS).map(|one| {
+fn adjustments(title: &str, all: &[UsageAdjustment]) -> Option<Section> {
+    if all.is_empty() {
+        return None;
+    }
+
+    let rows = all.iter().take(MAX_ROWS).map(|one| {
         let pool = Cell::text(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
-        let pool = pool.note(one.index.as_ref().map(|index| format!("Index {index}")).unwrap_or_default());
+        let index = one.index.as_ref().filter(|index| !index.is_empty());
+        let pool = pool.note(index.map(|index| format!("Index {index}")).unwrap_or_default());
         vec![Cell::text(one.day.to_string()), pool, Cell::figure(one.change()), Cell::text(&one.reason)]
     });
-    Section::new("Adjustments")
+    let section = Section::new(title)
         .block(Block::Table(Table::new(&["Day", "Pool", "Adjustment", "Reason"], rows)))
-        .blocks(period_form::truncation(statement.adjustments.len(), MAX_ROWS, "adjustments"))
+        .blocks(period_form::truncation(all.len(), MAX_ROWS, "adjustments"));
+    Some(section)
 }
 
 fn holders(title: &str, (head, unnamed): (&str, &str), holders: &[StatementHolder]) -> Section {

@@ -1,6 +1,6 @@
 //! The table of a day's top consumers, compared with their typical usage.
 
-use quartermaster_types::api::{Date, UsageTop, UsageTopRow};
+use quartermaster_types::api::{Date, UsageTop, UsageTopRow, unadjusted_note};
 
 use super::usage;
 use super::week_earlier::WeekEarlier;
@@ -38,7 +38,7 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
     let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
     let mut section = Section::new(title).block(table.or("No usage was reported on this day."));
     section.note = if is_today { "today so far".to_owned() } else { top.day.to_string() };
-    section
+    section.blocks(unadjusted_note(&top.unadjusted_days).map(Block::text))
 }
 
 /// Returns the day picker, with shortcuts to the days on which the pool exceeded its quota.

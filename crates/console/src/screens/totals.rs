@@ -1,10 +1,10 @@
 //! The table of a period's top consumers.
 
-use quartermaster_types::api::{Date, UsageTotal, UsageTotals};
+use quartermaster_types::api::{Date, UsageTotal, UsageTotals, unadjusted_note};
 
 use super::usage;
 use crate::url::Url;
-use crate::view::{Cell, Section, Table};
+use crate::view::{Block, Cell, Section, Table};
 use crate::visit::Visit;
 
 const ROWS: usize = 10;
@@ -25,5 +25,5 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, (from, 
     if totals.from <= totals.to {
         section.note = format!("{} to {}", totals.from, totals.to);
     }
-    section
+    section.blocks(unadjusted_note(&totals.unadjusted_days).map(Block::text))
 }

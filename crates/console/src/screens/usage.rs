@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::projection::pool_usage::MAX_CLOSED_DAYS;
 use quartermaster_types::api::{
-    Date, DayState, PeriodPreset, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow,
+    Date, DayState, PeriodPreset, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,
 };
 
 use super::{period, pools, totals};
@@ -110,6 +110,7 @@ fn remarks(history: &UsageHistory) -> Vec<Block> {
     if history.days.iter().any(|day| day.reported_bytes.is_some()) {
         remarks.push("Some days were adjusted. The statement also shows what was reported.".to_owned());
     }
+    remarks.extend(unadjusted_note(&history.unadjusted_days));
     remarks.into_iter().map(Block::text).collect()
 }
 
@@ -149,12 +150,17 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
     let is_split = visit.rules.counts_usage_by_pool() && usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
     let chart = async {
         if !is_split {
-            return Ok(of_one(&days(visit, period, "pool", ("name", name)).await?));
+            return Ok((of_one(&days(visit, period, "pool", ("name", name)).await?), None));
         }
         let history = days(visit, period, "sourcetype", ("pool", name)).await?;
-        Ok::<_, Problem>(split(&history, &quotas(visit, &history, name).await?))
+        let chart = split(&history, &quotas(visit, &history, name).await?);
+        Ok::<_, Problem>((chart, unadjusted_note(&history.unadjusted_days)))
     };
-    Section::new("By day").presets(period::presets(visit, Some(period))).block(chart.await)
+    let section = Section::new("By day").presets(period::presets(visit, Some(period)));
+    match chart.await {
+        Ok((chart, note)) => section.block(chart).blocks(note.map(Block::text)),
+        Err(problem) => section.block(problem),
+    }
 }
 
 /// Charts a slave's usage.
@@ -227,7 +233,9 @@ async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Secti
         vec![name, Cell::bytes(before), Cell::bytes(used), Cell::change(before, used)]
     });
     let heads = [head_and_title(by).0, "A week earlier", "That day", "Change"];
-    section.block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))
+    section
+        .block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))
+        .blocks(unadjusted_note(&changes.unadjusted_days).map(Block::text))
 }
 
 /// Shows a name of a dimension, linked to its page if it has one.

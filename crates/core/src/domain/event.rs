@@ -24,6 +24,7 @@ use super::seat::event::SeatEvent;
 use super::slave::{Level, Range, ReportStatus, Rows};
 use super::source::SourceEvent;
 use super::time::{Calendar, Day, Moment, WrongDays};
+use super::usage::backlog::LateUsageReported;
 use crate::codec::sha256::Hash;
 
 /// A change to the state. New variants go at the end, and each needs golden bytes in `tests/golden`.
@@ -228,6 +229,8 @@ pub enum Event {
     Gate(Box<GateEvent>),
     /// An adjustment was set, or removed if it has no bytes.
     UsageAdjusted(Arc<Adjustment>),
+    /// A usage report for a final day was counted or refused.
+    LateUsageReported(Box<LateUsageReported>),
 }
 
 /// A usage report and its result.

@@ -3,7 +3,7 @@
 
 use super::engine::deduplication;
 use super::rules::Rules;
-use super::{account, fair_use, job, license, seat, source};
+use super::{account, fair_use, job, license, seat, slave, source};
 
 /// The maximum values under one version of the rules.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +22,7 @@ pub(super) struct Limits {
     pub(super) meters_per_source: usize,
     pub(super) licenses_per_source: usize,
     pub(super) source_items: usize,
+    pub(super) open_epochs: usize,
 }
 
 impl Limits {
@@ -38,6 +39,7 @@ impl Limits {
         meters_per_source: source::MAX_METERS_PER_SOURCE,
         licenses_per_source: source::MAX_LICENSES_PER_SOURCE,
         source_items: source::MAX_SOURCE_ITEMS,
+        open_epochs: slave::MAX_OPEN_EPOCHS,
     };
 
     /// Returns the limits of a rules version.
@@ -46,6 +48,9 @@ impl Limits {
         let mut limits = Limits::NEWEST;
 
         // Changes are undone from the newest to the oldest, so that a limit can change more than once.
+        if !rules.allows_shared_slave_ids() {
+            limits.open_epochs = 4;
+        }
         if !rules.has_surveys() {
             limits.meters_per_source = 1_000;
             limits.licenses_per_source = 1_000;

@@ -87,6 +87,7 @@ fn decide_command<'a>(
         Command::DeletePool { pool } => pool::delete(state, pool),
         Command::MoveSlaves(request) => pool::move_slaves(state, request),
         Command::ReportUsage { reports } => return usage::count_reports(state, actor, reports),
+        Command::ReportLateUsage { reports } => usage::backlog::count(state, actor, reports),
         Command::EditSlave(edit) => slave::edit(state, edit),
         Command::ForgetSlave { slave } => slave::forget(state, slave),
         Command::User(command) => account::decide(state, intent, command),
@@ -141,6 +142,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::PoolOwnerSet { pool, owner } => pool::owner::assigned(state, pool, owner.as_ref()),
         Event::PoolDeleted { name } => pool::deleted(state, name),
         Event::ReportCounted(report) => usage::apply::apply_reports(state, &[report.into()]),
+        Event::LateUsageReported(late) => usage::backlog::reported(state, late),
         Event::GapClosed { slave, epoch, range } => usage::apply::gap_closed(state, slave, epoch, *range),
         Event::EpochClosed { slave, epoch } => usage::apply::epoch_closed(state, slave, epoch),
         Event::DayClosed(closed) => day_closed(state, closed),
@@ -196,5 +198,6 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::lost::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);
     accounting::adjustment::forget_old(state);
+    accounting::late_usage::forget_old(state);
     seat::day_closed(state, closed.day);
 }

@@ -124,6 +124,7 @@ impl Event {
             Event::PoolOwnerSet { pool: name, owner: None } | Event::PoolDeleted { name } => only(Object::Pool(name)),
 
             Event::ReportCounted(report) => of_report(report),
+            Event::LateUsageReported(late) => of_report(&late.report),
             Event::UsageAdjusted(adjustment) => only(Object::Pool(&adjustment.pool_name)),
             Event::DayClosed(closed) => {
                 smallvec![(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))]

@@ -193,5 +193,9 @@ predicates! {
         frees_only_listed_and_returned_seats,
         /// Each refusal that concerns OpenID Connect is counted apart from the others.
         tells_nested_refusals_apart,
+        /// Usage can be reported for days that are final, and the cluster records when it discards sequence numbers.
+        has_late_usage,
+        /// A slave has enough open epochs for several agents whose hosts have the same name.
+        allows_shared_slave_ids,
     }
 }

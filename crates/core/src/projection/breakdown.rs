@@ -97,7 +97,19 @@ impl<'a> Breakdown<'a> {
     /// Returns true if [`Breakdown::totals`] differs from what was reported for a day.
     #[must_use]
     pub fn is_adjusted(self, day: Day) -> bool {
-        matches!(self.by, By::Pool | By::Stack) && adjustment::between(self.state, day, day).next().is_some()
+        matches!(self.by, By::Pool | By::Stack) && adjustment::changes(self.state, day, day).next().is_some()
+    }
+
+    /// Returns true if a day has adjustments or late usage that this grouping leaves out.
+    #[must_use]
+    pub fn omits_adjustments(self, day: Day) -> bool {
+        if matches!(self.by, By::Pool | By::Stack) {
+            return false;
+        }
+
+        let mut changes = adjustment::changes(self.state, day, day);
+        let Some(pools) = self.pools else { return changes.next().is_some() };
+        changes.any(|(target, _)| target.pool.is_some_and(|pool| pools.binary_search(&pool).is_ok()))
     }
 
     /// Returns the reported totals of a day, if they are kept for this grouping.

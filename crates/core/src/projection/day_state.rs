@@ -3,14 +3,14 @@
 use quartermaster_types::api::DayState;
 
 use crate::domain::accounting::lost::is_lost;
-use crate::domain::accounting::volume;
+use crate::domain::accounting::{late_usage, volume};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
 /// Returns the state of a day's volume, which late reports can still add to.
 #[must_use]
 pub fn of_volume(state: &State, day: Day) -> DayState {
-    match of_measured(state, day, volume::exists(state, day)) {
+    match of_measured(state, day, volume::exists(state, day) && !late_usage::has_refusal(state, day)) {
         DayState::Final if day >= state.calendar.oldest() => DayState::Provisional,
         other => other,
     }

@@ -11,6 +11,7 @@ use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
 use crate::domain::accounting::{adjustment, volume};
 use crate::domain::name::Name;
+use crate::domain::pool::{Pool, Quota};
 use crate::domain::seat::history::SeatDay;
 use crate::domain::state::State;
 use crate::domain::time::Day;
@@ -56,8 +57,8 @@ pub struct StackDay {
     /// If this is false, the amounts are only lower bounds.
     pub is_known: bool,
     pub bytes: u64,
-    /// The smallest quota that holds `bytes`, and leaves the stack's `MAX` pool enough beside those of a fixed size.
-    pub needed: u64,
+    /// The part of `bytes` in the pool whose quota is `MAX` today.
+    pub max_pool_bytes: u64,
     /// The volume of slaves that were in no pool, which may belong to any stack of the active group.
     pub unpooled: u64,
     /// True if the reported volume exceeded that day's quota.
@@ -80,7 +81,7 @@ impl<'a> Past<'a> {
     #[must_use]
     pub fn new(state: &'a State, period: Period) -> Past<'a> {
         let records = Records::new(state, period);
-        let stacks = stacks(state, period, &records);
+        let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
         Past { state, period, records, stacks, seats: seat_days(state, period), seat_time }
     }
@@ -103,13 +104,13 @@ impl<'a> Past<'a> {
     }
 }
 
-fn stacks(state: &State, period: Period, records: &Records) -> BTreeMap<Name, Vec<StackDay>> {
-    let has_data = |day: &Day| volume::exists(state, *day) || adjustment::between(state, *day, *day).next().is_some();
+fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
+    let has_data = |day: &Day| volume::exists(state, *day) || adjustment::changes(state, *day, *day).next().is_some();
     let idle =
         |day| StackDay { day, is_known: day_state::of_volume(state, day) != DayState::Unknown, ..StackDay::default() };
     let idle: Vec<StackDay> = period.recent_days(state).filter(has_data).map(idle).collect();
     let mut stacks: BTreeMap<_, _> = state.licensing.stacks.keys().map(|id| (id.clone(), idle.clone())).collect();
-    let set_aside_now = demand::set_aside(state);
+    let max_pools: Vec<&Pool> = state.pools.by_name.values().filter(|pool| pool.quota == Quota::Max).collect();
 
     for (nth, &StackDay { day, .. }) in idle.iter().enumerate() {
         let mut volume = volume::on(state, day).unwrap_or_default();
@@ -119,18 +120,12 @@ fn stacks(state: &State, period: Period, records: &Records) -> BTreeMap<Name, Ve
 
         adjustment::apply(state, day, &mut volume);
         for (id, used) in &volume.stacks {
-            let stack = &mut stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth];
-            stack.bytes = used.used_bytes;
-            stack.needed = used.used_bytes;
+            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth].bytes = used.used_bytes;
         }
 
-        // Today's pools count too, because they are the ones that a smaller license would have to serve.
-        for (pool, set_aside) in records.on(day).iter().flat_map(|record| &record.set_aside).chain(&set_aside_now) {
-            let used = volume.bytes_of(Some(*pool));
-            if used > 0
-                && let Some(days) = state.pools.histories.get(pool).and_then(|pool| stacks.get_mut(&pool.stack))
-            {
-                days[nth].needed = days[nth].needed.max(used.saturating_add(*set_aside));
+        for pool in &max_pools {
+            if let Some(days) = stacks.get_mut(&pool.stack) {
+                days[nth].max_pool_bytes = volume.bytes_of(Some(pool.uid));
             }
         }
 

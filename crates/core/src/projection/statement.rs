@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::usage::{Dimension, UsageHistory};
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
-use crate::domain::accounting::{MAX_DAYS, adjustment, volume};
+use crate::domain::accounting::{MAX_DAYS, adjustment, late_usage, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
@@ -35,7 +35,8 @@ impl Period {
 
     /// Returns the days of the period that have a volume, even if it is zero or incomplete.
     pub fn volume_days(self, state: &State) -> impl Iterator<Item = Day> {
-        self.recent_days(state).filter(|day| volume::exists(state, *day))
+        self.recent_days(state)
+            .filter(|day| volume::exists(state, *day) || late_usage::counted(state, *day, *day).next().is_some())
     }
 }
 
@@ -120,10 +121,10 @@ pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name
             let (reported, _) = sums.entry(name).or_default();
             *reported = reported.saturating_add(*bytes);
         }
-        for adjustment in adjustment::between(state, day, day) {
-            let Some(name) = &adjustment.target.index else { continue };
+        for (target, bytes) in adjustment::changes(state, day, day) {
+            let Some(name) = &target.index else { continue };
             let (_, change) = sums.entry(name).or_default();
-            *change = change.saturating_add(adjustment.bytes);
+            *change = change.saturating_add(bytes);
         }
     }
 

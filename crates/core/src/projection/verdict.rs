@@ -3,18 +3,25 @@
 //! Granted use is only a lower bound of demand. One day above the amount therefore proves that it is short, but it is
 //! enough only if every day was observed, and nothing suggests that demand was held back.
 
+use std::cmp::Reverse;
+
 use quartermaster_types::api::{DayState, Sufficiency, Verdict, hours_text, needed_text};
-use quartermaster_types::quantity::{at_least, counted};
+use quartermaster_types::quantity::{at_least, counted, human};
 
 use super::allowance::Allowance;
-use super::demand::Past;
+use super::demand::{Past, StackDay};
 use super::expiry::{Coverage, Loss};
+use crate::domain::accounting::late_usage;
 use crate::domain::license::License;
 use crate::domain::name::Name;
+use crate::domain::pool::Quota;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Source, SourceLicense};
 use crate::domain::time::Day;
+
+/// Maximum number of pools that a reason names.
+const MAX_NAMED_POOLS: usize = 5;
 
 /// What the days of a period show.
 #[derive(Default)]
@@ -77,25 +84,62 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
     let mut findings = Findings::default();
     for day in days {
         findings.observed_days += u32::from(day.is_known);
-        findings.short_days += u64::from(day.needed > quota);
+        findings.short_days += u64::from(day.bytes > quota);
     }
 
-    let peak = days.iter().max_by_key(|day| day.needed).copied().unwrap_or_default();
-    findings.peak = format!("The busiest day needed {}", at_least(peak.needed));
-    if peak.needed > peak.bytes {
-        findings.peak += ", including the unused quota of fixed-size pools";
+    let peak = days.iter().map(|day| day.bytes).max().unwrap_or(0);
+    findings.peak = format!("The busiest day needed {}", at_least(peak));
+
+    let mut doubts = Vec::new();
+    let with_unpooled = days.iter().map(|day| day.bytes.saturating_add(day.unpooled)).max().unwrap_or(0);
+    if with_unpooled > quota.max(peak) {
+        doubts.push(format!("With the slaves that were in no pool, {} was needed", at_least(with_unpooled)));
+    } else if at_least(with_unpooled) != at_least(peak) {
+        findings.peak += &format!(", or {} with the slaves that were in no pool", at_least(with_unpooled));
     }
 
     let gated = days.iter().rfind(|one| past.records.on(one.day).iter().any(|record| record.gated.contains(stack)));
-    findings.doubt = gated.map(|one| format!("A gate was closed on {}, so demand may have been higher", one.day));
-
-    let with_unpooled = days.iter().map(|day| day.needed.saturating_add(day.unpooled)).max().unwrap_or(0);
-    if with_unpooled > quota.max(peak.needed) {
-        findings.doubt = Some(format!("With the slaves that were in no pool, {} was needed", at_least(with_unpooled)));
-    } else if with_unpooled > peak.needed {
-        findings.peak += &format!(", or {} with the slaves that were in no pool", at_least(with_unpooled));
+    if let Some(one) = gated {
+        doubts.push(format!("A gate was closed on {}, so demand may have been higher", one.day));
     }
+    if let Some(refused) = late_usage::refused(past.state, past.period.from, past.period.to).next() {
+        doubts.push(format!("Late usage for {} was refused, so demand may have been higher", refused.day));
+    }
+    if findings.short_days == 0 {
+        doubts.extend(fixed_pools_doubt(past, stack, days, quota));
+    }
+
+    findings.doubt = (!doubts.is_empty()).then(|| doubts.join(". "));
     findings.verdict(past)
+}
+
+/// Names today's fixed-size pools if they leave the `MAX` pool less than it has used. That does not prove a shortage,
+/// because the slaves that caused the usage may since have moved into those very pools.
+fn fixed_pools_doubt(past: &Past<'_>, stack: &str, days: &[StackDay], quota: u64) -> Option<String> {
+    let mut fixed: Vec<(Reverse<u64>, &str)> = Vec::new();
+    let mut left = quota;
+    for pool in past.state.pools.by_name.values().filter(|pool| pool.stack == stack) {
+        if let Quota::Bytes(bytes @ 1..) = pool.quota {
+            fixed.push((Reverse(bytes), pool.name.as_str()));
+            left = left.saturating_sub(bytes);
+        }
+    }
+
+    let used = days.iter().map(|day| day.max_pool_bytes).max()?;
+    if used <= left {
+        return None;
+    }
+
+    fixed.sort_unstable();
+    let mut names = fixed.iter().take(MAX_NAMED_POOLS).map(|(_, name)| *name).collect::<Vec<_>>().join(", ");
+    if fixed.len() > MAX_NAMED_POOLS {
+        names += &format!(" and {} more", fixed.len() - MAX_NAMED_POOLS);
+    }
+    Some(format!(
+        "Today's fixed-size pools ({names}) leave {} for the MAX pool, which used up to {}",
+        human(left),
+        at_least(used)
+    ))
 }
 
 /// Returns true if a checkout was not served at once.

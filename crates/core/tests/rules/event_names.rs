@@ -9,7 +9,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 97;
+pub(crate) const EVENTS: usize = 98;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -72,6 +72,7 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::RefusalsCounted(_) => "RefusalsCounted",
         Event::Oidc(event) => oidc_name(event),
         Event::Source(event) => source_name(event),
+        Event::LateUsageReported(_) => "LateUsageReported",
         Event::UsageAdjusted(_) => "UsageAdjusted",
         Event::Gate(event) => gate_name(event),
     }

@@ -178,7 +178,7 @@ fn events() -> Vec<Event> {
     .chain(crate::fair_use::sample_events())
     .chain(crate::oidc::sample_events())
     .chain(crate::gates::sample_events())
-    .chain([crate::accounting::sample_event()])
+    .chain([crate::accounting::sample_event(), crate::late_usage::sample_event()])
     .collect()
 }
 

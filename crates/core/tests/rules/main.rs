@@ -16,6 +16,7 @@ mod gates;
 mod golden;
 mod issues;
 mod job_arrays;
+mod late_usage;
 mod oidc;
 mod projection;
 mod properties;

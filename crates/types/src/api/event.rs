@@ -113,6 +113,11 @@ events! {
     SlaveForgotten { slave: String }
     /// The usage of a day was corrected.
     UsageAdjusted { adjustment: super::UsageAdjustment }
+    /// A usage report for a final day was either counted or refused. `pool` and `bytes` are given in both cases.
+    LateUsageReported {
+        slave: String, sequence: Option<u64>, epoch: String, status: String, reason: Option<String>, day: Date,
+        pool: Option<String>, bytes: u64, rows: Vec<EventRow>,
+    }
     /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// An agent read a source, or failed to read it. For a status program, only the values that changed are listed.

@@ -42,6 +42,22 @@ pub struct Headroom {
     /// True if the cluster accepts check-ins from agents, which requires its upgrade to 0.5.
     #[serde(default)]
     pub tracks_agents: bool,
+    /// Present if the cluster accepts `POST /api/v1/usage/late`, which requires its upgrade to 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_usage: Option<LateUsageTerms>,
+}
+
+/// What a reporter needs to know in order to date its usage and to report it late.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct LateUsageTerms {
+    /// The IANA name of the time zone at whose midnight license days begin.
+    pub zone: String,
+    /// The start of the oldest day that accepts ordinary reports. Earlier usage belongs to a final day.
+    pub final_before: Timestamp,
+    /// The value of `unsent_at` for every report that has not been sent when this response arrives.
+    pub unsent_at: Timestamp,
 }
 
 /// The usage and quota of a pool on the current license day.

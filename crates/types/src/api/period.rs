@@ -66,7 +66,7 @@ string_enum! {
         Unknown = "unknown",
         /// The day has not ended, or still accepts late reports.
         Provisional = "provisional",
-        /// Only an adjustment can change the figures.
+        /// Only an adjustment or late usage can change the figures.
         Final = "final",
     }
 }
@@ -95,6 +95,16 @@ impl DayState {
     }
 }
 
+/// Lists days that are in ascending order, in the form of [`DayState::days_in`].
+#[must_use]
+pub fn days_text(days: &[Date]) -> String {
+    let text = |run: &[Date]| match run {
+        [first, .., last] => format!("{first} to {last}"),
+        _ => run[0].to_string(),
+    };
+    days.chunk_by(|one, next| one.0.succ_opt() == Some(next.0)).map(text).collect::<Vec<_>>().join(", ")
+}
+
 /// The part of a period for which the cluster has data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -106,7 +116,8 @@ pub struct PeriodCoverage {
     pub days: u32,
     /// True if the period has ended and all of it is covered.
     pub complete: bool,
-    /// True if the period is complete, and no late report can change it. Never true before version 0.5.
+    /// True if the period is complete, all of its days are final, and no adjustment is left out. Never true before
+    /// version 0.5.
     #[serde(default, rename = "final")]
     pub is_final: bool,
     /// The state of every day up to today, in order; absent before version 0.5.

@@ -40,7 +40,7 @@ impl Verdict {
     /// Returns the reason, followed by the number of observed days.
     #[must_use]
     pub fn explanation(&self) -> String {
-        format!("{} ({} observed)", self.reason, quantity::counted(self.observed_days.into(), "day"))
+        format!("{} ({} fully observed)", self.reason, quantity::counted(self.observed_days.into(), "day"))
     }
 }
 

@@ -94,9 +94,13 @@ pub struct Statement {
     /// The indexes, largest first. They take the place of `pools` if `by` is `index`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<StatementIndex>,
-    /// The adjustments that the volume includes, oldest first.
+    /// The adjustments and late usage that the volume includes, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adjustments: Vec<UsageAdjustment>,
+    /// What the volume leaves out, oldest first: late usage that was refused and, in a statement by index, the
+    /// adjustments that name no index.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_adjustments: Vec<UsageAdjustment>,
 }
 
 /// The volume of a pool in a period.
@@ -214,6 +218,9 @@ pub struct UsageTotals {
     pub bytes: u64,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTotal>,
+    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unadjusted_days: Vec<Date>,
 }
 
 /// The usage for one value of a dimension in a period.

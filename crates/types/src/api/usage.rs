@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, DayRange, DayState, Timestamp};
+use super::{Date, DayRange, DayState, Timestamp, days_text};
 
 /// Usage by license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,18 @@ pub struct UsageHistory {
     /// The state of every day up to today, in order; absent before version 0.5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
+    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unadjusted_days: Vec<Date>,
+}
+
+/// Returns the sentence that explains the `unadjusted_days` of a response, unless there are none.
+#[must_use]
+pub fn unadjusted_note(days: &[Date]) -> Option<String> {
+    if days.is_empty() {
+        return None;
+    }
+    Some(format!("These figures leave out the adjustments and late usage of {}; see the statement.", days_text(days)))
 }
 
 /// The usage for one license day.
@@ -119,6 +131,9 @@ pub struct UsageChanges {
     pub kept_from: Date,
     /// The rows, ordered by absolute difference, largest first.
     pub rows: Vec<UsageChange>,
+    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unadjusted_days: Vec<Date>,
 }
 
 /// The usage for one value of the dimension on both days.
@@ -158,6 +173,9 @@ pub struct UsageTop {
     pub kept_from: Date,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTopRow>,
+    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unadjusted_days: Vec<Date>,
 }
 
 /// The usage for one value of the dimension on a day, compared with the previous 30 days. Days without data are
@@ -201,6 +219,9 @@ pub struct UsageAdjustment {
     pub bytes: i64,
     /// The reason that was given.
     pub reason: String,
+    /// True for usage that arrived after the day had become final, and false for an operator's adjustment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub late: bool,
 }
 
 impl UsageAdjustment {

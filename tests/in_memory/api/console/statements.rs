@@ -1,5 +1,8 @@
 //! The Statement and Renewals screens, and the shares on the Usage screen.
 
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
+use quartermaster_core::domain::command::Command;
 use serde_json::json;
 
 use super::super::fixture::{BEGIN, stamp};
@@ -41,4 +44,31 @@ async fn the_screens_and_their_files_follow_the_form() {
         let page = desk.get(&format!("/ui/{place}{}", encode("\"><script>"))).await;
         assert!(matches!(page.status, 400 | 404) && !page.text.contains("<script>"), "{place}: {}", page.text);
     }
+}
+
+#[tokio::test]
+async fn the_renewal_view_starts_at_the_first_observed_day() {
+    let desk = after_two_days().await;
+    desk.get("/ui/renewals").await.is(200, "needed from 2026-11-22 to 2026-11-22");
+    desk.get("/ui/export/renewals.csv").await.is(200, "2026-11-22,2026-11-22,true,\"stack\"");
+    desk.get("/ui/renewals?period=last-365-days").await.is(200, "needed from 2025-11-23 to 2026-11-22");
+}
+
+#[tokio::test]
+async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() {
+    let desk = after_two_days().await;
+    let day = stamp(BEGIN).calendar.today;
+    let adjust = AdjustUsage { day, pool: Some("web".into()), index: None, bytes: -5, reason: "typo".into() };
+    let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
+    desk.cluster.in_memory.submit(admin, None, Command::AdjustUsage(Box::new(adjust)));
+
+    let page = desk.get("/ui/pool?name=web").await;
+    for text in ["web-1, web-2", "leave out the adjustments and late usage of 2026-11-22"] {
+        page.is(200, text);
+    }
+    let file = desk.get("/ui/export/usage.csv?pool=web&from=2026-11-22&to=2026-11-22").await.text;
+    assert!(
+        file.contains("unadjusted_days") && file.trim_end().trim_end_matches('"').ends_with("2026-11-22"),
+        "{file}"
+    );
 }

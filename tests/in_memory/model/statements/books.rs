@@ -24,6 +24,8 @@ pub(super) struct Books {
     pub lost: BTreeSet<usize>,
     /// The latest adjustment for each day and pool.
     pub adjustments: BTreeMap<(usize, Option<usize>), i64>,
+    /// The sum of the late usage for each day and pool.
+    pub late_usage: BTreeMap<(usize, Option<usize>), i64>,
 }
 
 /// Gives each weight its rounded-down part, and then one more to those who lost most by the rounding.
@@ -90,9 +92,14 @@ impl Figures<'_> {
         self.days().into_iter().filter(|day| *day >= self.books.first_kept && has_data(*day)).collect()
     }
 
-    /// The volume of some pools on a day, including adjustments.
+    /// The volume of some pools on a day, including adjustments and late usage.
     fn adjusted(&self, day: usize, fits: impl Fn(Option<usize>) -> bool) -> u64 {
-        let changes = self.books.adjustments.iter().filter(|((other, pool), _)| *other == day && fits(*pool));
+        let changes = self
+            .books
+            .adjustments
+            .iter()
+            .chain(&self.books.late_usage)
+            .filter(|((other, pool), _)| *other == day && fits(*pool));
         self.model.days[day].used(|_, pool| fits(pool)).saturating_add_signed(changes.map(|(_, bytes)| bytes).sum())
     }
 
@@ -255,7 +262,10 @@ impl Figures<'_> {
             let over = self.volume_days().into_iter().filter(is_over).count();
             let quota = if exists { model.quota(model.today(), stack) } else { 0 };
             let was_used = self.volume_days().into_iter().any(|day| model.stack_used(day, stack) > 0);
-            (exists || was_used).then(|| format!("{stack} {quota} {peak} {idle} {over} {}", ranks(&known)))
+            let mut late = self.books.late_usage.keys().filter(|(day, _)| self.days().contains(day));
+            let has_late_usage = late.any(|(_, pool)| pool.is_some_and(|pool| model.pools[pool].stack == stack));
+            (exists || was_used || has_late_usage)
+                .then(|| format!("{stack} {quota} {peak} {idle} {over} {}", ranks(&known)))
         });
         rows.collect()
     }

@@ -12,9 +12,11 @@ use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
+use quartermaster_core::domain::usage::backlog::BacklogReport;
 use quartermaster_testkit::world::{self, system};
 use serde_json::json;
 
@@ -45,6 +47,7 @@ enum Case {
     ServedFromQueue,
     Upgrade,
     Adjustment,
+    LateUsage,
     Restore,
     Over400Days,
 }
@@ -155,6 +158,30 @@ impl Run {
         self.cases.insert(Case::Restore);
     }
 
+    /// Sends a report twice for each slave that was known on a final day, unless its pool has been deleted.
+    fn report_for_final_day(&mut self) {
+        let model = &self.pair.model;
+        let Some(day) = model.today().checked_sub(5) else { return };
+        if day < self.books.first_kept || !model.days[day].ran {
+            return;
+        }
+
+        let date = Day((BEGIN / DAY) as u32 + day as u32);
+        for (slave, pool) in &model.days[day].places {
+            if pool.is_some_and(|pool| model.pools[pool].deleted) {
+                continue;
+            }
+
+            let sequence = self.pair.cluster.in_memory.view().state.heads.seq;
+            let time = Some(Moment(model.days[day].starts));
+            let report = Report { epoch: "late".into(), time, ..world::report(slave, sequence, 40) };
+            let sent = BacklogReport { report, day: date, unsent_at: Some(Moment(model.now)) };
+            assert!(self.pair.accepts("admin", Command::ReportLateUsage { reports: vec![sent; 2] }));
+            *self.books.late_usage.entry((day, *pool)).or_default() += 40;
+            self.cases.insert(Case::LateUsage);
+        }
+    }
+
     /// Adjusts a pool that has reported on some day, unless its name is ambiguous.
     fn adjust(&mut self) {
         let model = &self.pair.model;
@@ -166,7 +193,8 @@ impl Run {
         }
 
         let bytes = 10 * self.dice.below(20) as i64 - 120;
-        let is_valid = model.days[day].used(|_, other| other == pool).checked_add_signed(bytes).is_some();
+        let late = self.books.late_usage.get(&(day, pool)).copied().unwrap_or(0);
+        let is_valid = model.days[day].used(|_, other| other == pool).checked_add_signed(late + bytes).is_some();
         let date = Day((BEGIN / DAY) as u32 + day as u32);
         let adjust = AdjustUsage { day: date, pool: name.map(Name::from), index: None, bytes, reason: "wrong".into() };
         assert_eq!(self.pair.accepts("admin", Command::AdjustUsage(Box::new(adjust))), is_valid);
@@ -181,7 +209,10 @@ impl Run {
         match dice.below(100) {
             0..20 => pair.report(dice.pick(&SLAVES), pair.model.now, 10 * (1 + dice.below(12))),
             20..26 => report_late(pair, dice),
-            26..31 => self.adjust(),
+            26..31 => {
+                self.report_for_final_day();
+                self.adjust();
+            }
             31..66 => self.use_seats(),
             66..76 => change_licenses(pair, dice),
             76..85 => change_pools(pair, dice, &SLAVES[..2]),

@@ -111,7 +111,10 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
     let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
     let (mut explanation, subjects) = of_record(record, &time);
     let needs_usage = subjects.iter().any(Subject::shows_usage)
-        || matches!(record.kind, CommandKind::ReportUsage | CommandKind::CloseDay | CommandKind::SetTime);
+        || matches!(
+            record.kind,
+            CommandKind::ReportUsage | CommandKind::ReportLateUsage | CommandKind::CloseDay | CommandKind::SetTime
+        );
     let scope = if needs_usage { Scope::Everything } else { Scope::WithoutUsage };
     let today = &call.view().state;
     let (query, last) = (Query::new(today, When::Record(record.seq - 1), scope), today.heads.seq);

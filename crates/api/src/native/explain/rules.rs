@@ -18,6 +18,7 @@ pub(super) fn of_report(refusal: &ReportRefusal) -> String {
         ReportRefusal::TooManyReportIds => "had used a sequence number instead of a report id",
         ReportRefusal::TooManyBytes => "had been within the daily limits for its slave and account",
         ReportRefusal::TooManySlaves => "had come from a slave already known to the cluster",
+        ReportRefusal::Forgotten => "had arrived while the cluster still knew the sequence numbers of its slave",
         ReportRefusal::Malformed => "had contained a valid GUID and well-formed rows and levels",
     };
     format!("if the rejected report {condition}.")

@@ -12,6 +12,7 @@ use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::backlog::result_of;
 use quartermaster_core::projection::{pools, slaves};
 use quartermaster_types::quantity::at_least;
 use serde_json::json;
@@ -24,7 +25,7 @@ use crate::native::views::usage::report_status;
 pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {
     let mut subjects = Vec::new();
     for event in record.outcome.events().iter() {
-        if let Event::ReportCounted(report) = event {
+        if let Some(report) = result_of(event) {
             count_report(explanation, report);
         }
         for subject in of_event(event) {

@@ -15,9 +15,10 @@ use quartermaster_types::quantity::counted;
 
 use super::account::token_attention;
 use super::gate::agent;
+use super::pool::misnamed;
 use super::seat::binding;
 use super::source::attention;
-use super::usage::forecast;
+use super::usage::{forecast, late};
 use super::{Call, Result, cluster};
 use crate::native::as_of;
 use crate::native::schema::{Attention, AttentionItem, Severity, Topic};
@@ -46,6 +47,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
     items.extend(no_license(state));
     items.extend(limited_accounts(state));
+    items.extend(misnamed::attention(state, MAX_PER_KIND));
+    items.extend(late::attention(state));
     // A closed day's warning is already covered by its pool's warning count.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
     for (first, total) in messages::by_category(state, &categories, MAX_PER_KIND) {

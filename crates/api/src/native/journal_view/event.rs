@@ -10,6 +10,7 @@ use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::pool::{PoolUid, Quota};
 use quartermaster_core::domain::slave::{Row, pattern};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::backlog::LateUsageReported;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::convert::name_list;
 use quartermaster_presentation::refusal_messages;
@@ -72,6 +73,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         }
         Event::PoolDeleted { name } => ApiEvent::PoolDeleted { pool: name.into() },
         Event::ReportCounted(counted) => report(counted, state),
+        Event::LateUsageReported(late) => late_usage(*late, state),
         Event::DayClosed(closed) => ApiEvent::DayClosed {
             day: closed.day.into(),
             totals: totals(&closed.totals, state),
@@ -242,15 +244,33 @@ fn token(token: Token) -> schema::EventToken {
     }
 }
 
-fn report(counted: ReportCounted, state: &State) -> ApiEvent {
-    let (status, reason, day) = report_status(&counted.status);
-    let row = |row: Row| schema::EventRow {
+fn row(row: Row) -> schema::EventRow {
+    schema::EventRow {
         bytes: row.bytes,
         sourcetype: row.sourcetype.into(),
         host: row.host.into(),
         source: row.source.into(),
         index: row.index.into(),
-    };
+    }
+}
+
+fn late_usage(late: LateUsageReported, state: &State) -> ApiEvent {
+    let (status, reason, _) = report_status(&late.report.status);
+    ApiEvent::LateUsageReported {
+        slave: late.report.slave.into(),
+        sequence: late.report.sequence,
+        epoch: late.report.epoch.into(),
+        status: status.into(),
+        reason: reason.map(Into::into),
+        day: late.day.into(),
+        pool: late.pool.and_then(|uid| pool_name(state, uid)).map(ToString::to_string),
+        bytes: late.bytes,
+        rows: late.report.rows.into_iter().map(row).collect(),
+    }
+}
+
+fn report(counted: ReportCounted, state: &State) -> ApiEvent {
+    let (status, reason, day) = report_status(&counted.status);
     ApiEvent::ReportJudged {
         slave: counted.slave.into(),
         sequence: counted.sequence,

@@ -15,6 +15,24 @@ pub struct Reports {
     pub reports: Vec<Report>,
 }
 
+/// The body of `POST /usage/late`.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Backlog {
+    /// The reports, which are applied in this order.
+    pub reports: Vec<BacklogReport>,
+}
+
+/// A report that is counted even if its day is already final.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BacklogReport {
+    /// The report. For a final day, it must have a `sequence`.
+    pub report: Report,
+    /// A value of `late_usage.unsent_at` from `POST /headroom` that was received before the report was first sent.
+    pub unsent_at: Option<super::Timestamp>,
+}
+
 /// The body of `POST /usage`: a single report, or a batch in the form `{"reports":[…]}`.
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]

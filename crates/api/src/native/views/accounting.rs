@@ -1,7 +1,14 @@
-//! Converts usage adjustments to their API form.
+//! Converts adjustments and late usage to their API form.
+
+use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::adjustment::Adjustment;
+use quartermaster_core::domain::accounting::late_usage::{Counted, Refused};
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::state::State;
 
+use super::pool::pool_name;
+use super::usage;
 use crate::native::schema::UsageAdjustment;
 
 pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjustment {
@@ -12,5 +19,48 @@ pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjus
         index: target.index.as_ref().map(ToString::to_string),
         bytes: *bytes,
         reason: reason.to_string(),
+        late: false,
     }
+}
+
+fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
+    pool_name(state, pool?).map(ToString::to_string)
+}
+
+pub(in crate::native) fn counted_usage(state: &State, late: &Counted) -> UsageAdjustment {
+    UsageAdjustment {
+        day: late.target.day.into(),
+        pool: name_of(state, late.target.pool),
+        index: late.target.index.as_ref().map(ToString::to_string),
+        bytes: late.bytes,
+        reason: "late usage".to_owned(),
+        late: true,
+    }
+}
+
+/// Sums refused reports by day, pool, slave and reason.
+pub(in crate::native) fn refused_usage<'a>(
+    state: &State,
+    all: impl Iterator<Item = &'a Refused>,
+) -> Vec<UsageAdjustment> {
+    let mut sums: BTreeMap<_, u64> = BTreeMap::new();
+    for refused in all {
+        let reason = if refused.bytes == 0 {
+            "more late usage was refused than can be listed".to_owned()
+        } else {
+            format!("late usage of slave {} was refused: {}", refused.slave, usage::reason(&refused.reason))
+        };
+        let sum = sums.entry((refused.day, refused.pool, reason)).or_default();
+        *sum = sum.saturating_add(refused.bytes);
+    }
+
+    let rows = sums.into_iter().map(|((day, pool, reason), bytes)| UsageAdjustment {
+        day: day.into(),
+        pool: name_of(state, pool),
+        index: None,
+        bytes: i64::try_from(bytes).unwrap_or(i64::MAX),
+        reason,
+        late: true,
+    });
+    rows.collect()
 }

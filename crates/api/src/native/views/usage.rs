@@ -14,7 +14,7 @@ pub(in crate::native) fn report_status(status: &ReportStatus) -> (&'static str, 
 }
 
 /// Why a report was not counted.
-const fn reason(refusal: &ReportRefusal) -> &'static str {
+pub(super) const fn reason(refusal: &ReportRefusal) -> &'static str {
     match refusal {
         ReportRefusal::TooOld => "too_old",
         ReportRefusal::GapClosed => "gap_closed",
@@ -26,6 +26,7 @@ const fn reason(refusal: &ReportRefusal) -> &'static str {
         ReportRefusal::TooManyReportIds => "too_many_report_ids",
         ReportRefusal::TooManyBytes => "too_many_bytes",
         ReportRefusal::TooManySlaves => "too_many_slaves",
+        ReportRefusal::Forgotten => "forgotten",
         ReportRefusal::Malformed => "malformed",
     }
 }

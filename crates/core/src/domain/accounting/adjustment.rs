@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS};
+use super::{Accounting, MAX_DAYS, late_usage};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -73,14 +73,26 @@ pub fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
     of_pool(state, day, pool).map(|one| one.bytes).fold(0, i64::saturating_add)
 }
 
-/// Adds a day's adjustments to its reported volume.
-pub fn apply(state: &State, day: Day, volume: &mut Volume) {
-    // Additions go first, so that no intermediate result is negative.
-    let mut all: Vec<&Adjustment> = between(state, day, day).collect();
-    all.sort_by_key(|one| one.bytes < 0);
+fn late_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (&Target, i64)> {
+    late_usage::counted(state, from, to).map(|late| (&late.target, late.bytes))
+}
 
-    for Adjustment { target, bytes, .. } in all {
-        let add = |sum: &mut u64| *sum = sum.saturating_add_signed(*bytes);
+/// Returns everything that changes the reported usage of a range of days: late usage, and then adjustments.
+pub fn changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (&Target, i64)> {
+    late_changes(state, from, to).chain(between(state, from, to).map(|one| (&one.target, one.bytes)))
+}
+
+/// Adds a day's [`changes`] to its reported volume.
+pub fn apply(state: &State, day: Day, volume: &mut Volume) {
+    add_changes(state, changes(state, day, day).collect(), volume);
+}
+
+fn add_changes(state: &State, mut all: Vec<(&Target, i64)>, volume: &mut Volume) {
+    // Additions go first, so that no intermediate result is negative.
+    all.sort_by_key(|(_, bytes)| *bytes < 0);
+
+    for (target, bytes) in all {
+        let add = |sum: &mut u64| *sum = sum.saturating_add_signed(bytes);
         let Some(pool) = target.pool else {
             add(&mut volume.unpooled_bytes);
             continue;
@@ -102,7 +114,9 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     check_text("index", index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
     check_range("the day's number", day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
 
-    let reported = volume::on(state, day).unwrap_or_default();
+    // Late usage can be subtracted like any other.
+    let mut reported = volume::on(state, day).unwrap_or_default();
+    add_changes(state, late_changes(state, day, day).collect(), &mut reported);
     let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
     let target = Target { day, pool, index };
 

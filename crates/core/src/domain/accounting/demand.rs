@@ -21,7 +21,8 @@ const MAX_READING_GAP_MS: u64 = 2 * 3_600_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayDemand {
     pub types: Map<Name, TypeDemand>,
-    /// For each `MAX` pool, the part of its stack that the pools of a fixed size took.
+    /// For each `MAX` pool, the part of its stack that the pools of a fixed size took. Nothing reads this, but
+    /// checkpoints and state digests contain it.
     pub set_aside: Map<PoolUid, u64>,
     /// The sources that were read throughout the day.
     pub watched: Set<Name>,
@@ -57,8 +58,7 @@ fn update(state: &mut State, change: impl FnOnce(&mut OpenDemand)) {
 }
 
 /// Returns the entries of [`DayDemand::set_aside`] for the current pools.
-#[must_use]
-pub fn set_aside(state: &State) -> Map<PoolUid, u64> {
+fn set_aside(state: &State) -> Map<PoolUid, u64> {
     let sized = pool::sized_sums(state);
     let pools = state.pools.by_name.values().filter(|pool| pool.quota == Quota::Max);
     pools.filter_map(|pool| Some((pool.uid, *sized.get(&pool.stack)?))).collect()

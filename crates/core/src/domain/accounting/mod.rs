@@ -2,6 +2,8 @@
 
 pub mod adjustment;
 pub mod demand;
+pub(super) mod forgotten;
+pub mod late_usage;
 pub(super) mod legacy;
 pub mod lost;
 pub mod seats;
@@ -11,6 +13,8 @@ use std::sync::Arc;
 
 use adjustment::{Adjustment, Target};
 use demand::{DayDemand, OpenDemand};
+use forgotten::Forgotten;
+use late_usage::LateUsage;
 use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
 use volume::Volume;
@@ -42,6 +46,10 @@ pub struct Accounting {
     /// The time of a restore, until the day of its backup is closed.
     restored_at: Option<Moment>,
     adjustments: Map<Target, Arc<Adjustment>>,
+
+    // These are empty before rules version 10.
+    pub(super) late_usage: LateUsage,
+    forgotten: Forgotten,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -57,11 +65,13 @@ pub(super) enum Part {
     Lost(Day),
     RestoredAt(Moment),
     Adjustment(Arc<Adjustment>),
+    Forgotten(Forgotten),
 }
 
 impl Accounting {
     pub(super) fn parts(&self) -> impl Iterator<Item = Part> + '_ {
         let [open_seats, open_workers] = self.open.clone();
+        let forgotten = (self.forgotten != Forgotten::default()).then(|| Part::Forgotten(self.forgotten.clone()));
         self.volume
             .parts(Part::Volume)
             .chain(self.seats.parts(Part::Seats))
@@ -73,6 +83,7 @@ impl Accounting {
             .chain(self.lost.parts(|day, _| Part::Lost(day)))
             .chain(self.restored_at.map(Part::RestoredAt))
             .chain(self.adjustments.values().cloned().map(Part::Adjustment))
+            .chain(forgotten)
     }
 
     pub(super) fn load(&mut self, part: Part) {
@@ -87,6 +98,7 @@ impl Accounting {
             Part::Lost(day) => self.lost.insert(day, Arc::default()),
             Part::RestoredAt(at) => self.restored_at = Some(at),
             Part::Adjustment(adjustment) => _ = self.adjustments.insert(adjustment.target.clone(), adjustment),
+            Part::Forgotten(forgotten) => self.forgotten = forgotten,
         }
     }
 
@@ -97,6 +109,7 @@ impl Accounting {
         self.workers.redate(wrong);
         self.demand.redate(wrong);
         self.lost.redate(wrong);
+        self.late_usage.redate(wrong);
         adjustment::redate(self, wrong);
     }
 }

@@ -52,4 +52,7 @@ pub(super) fn migrate(state: &mut State, before: u32) {
     if rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients() {
         Arc::make_mut(&mut state.seats).adopt_rules(rules);
     }
+    if rules.has_late_usage() && !before.has_late_usage() {
+        accounting::forgotten::start(state);
+    }
 }

@@ -88,6 +88,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     seats_back(state, back);
     binding::time_back(state, |at| back.moment(at));
     accounting::seats::restart(state, to);
+    accounting::forgotten::time_back(state);
     gate::time_back(state, back.ms);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));

@@ -213,4 +213,6 @@ kinds! {
         "Only an administrator with all rights can change whom an account belongs to.";
     AdjustUsage, "adjust_usage", Audit,
         "An adjustment requires the `manage_cluster` right, and cannot make usage negative.";
+    ReportLateUsage, "report_late_usage", Bulk,
+        "Usage for a final day is counted once toward that day's statement, and causes no warning.";
 }

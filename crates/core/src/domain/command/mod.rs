@@ -28,6 +28,7 @@ use super::pool::{CreatePool, EditPool, MoveSlaves};
 use super::seat::SeatCommand;
 use super::slave::EditSlave;
 use super::source::SourceCommand;
+use super::usage::backlog::BacklogReport;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 use crate::codec::sha256::Hash;
@@ -187,4 +188,8 @@ pub enum Command {
     Gate(GateCommand),
     /// Corrects the usage of a day.
     AdjustUsage(Box<AdjustUsage>),
+    /// Like [`Command::ReportUsage`], but also counts reports for days that are final.
+    ReportLateUsage {
+        reports: Vec<BacklogReport>,
+    },
 }

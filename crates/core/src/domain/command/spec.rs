@@ -112,6 +112,7 @@ impl Command {
             Command::EditSlave(_) => undated(Kind::EditSlave, POOLS),
             Command::ForgetSlave { .. } => undated(Kind::ForgetSlave, POOLS),
             Command::ReportUsage { .. } => dated(Kind::ReportUsage, REPORT),
+            Command::ReportLateUsage { .. } => dated(Kind::ReportLateUsage, REPORT).since(RULES_10, "late usage"),
             Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
 
             Command::Ticket(command) => ticket(command),

@@ -210,7 +210,13 @@ impl Ledger {
 
         if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
             let record = Record::decode(&stored.bytes)?;
-            if !matches!(record.kind, CommandKind::ReportUsage | CommandKind::EditSlave | CommandKind::ForgetSlave) {
+            if !matches!(
+                record.kind,
+                CommandKind::ReportUsage
+                    | CommandKind::ReportLateUsage
+                    | CommandKind::EditSlave
+                    | CommandKind::ForgetSlave
+            ) {
                 self.replay_decoded(&record, &[], stored.bytes.clone())?;
             }
         }

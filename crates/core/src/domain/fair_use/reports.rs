@@ -12,6 +12,7 @@ use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::rules::Rules;
 use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::State;
+use crate::domain::usage::backlog::result_of;
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
 /// Maximum number of bytes per slave and day (8 PiB). Clients that parse JSON numbers as doubles get exact values up to
@@ -184,7 +185,9 @@ pub(in crate::domain) fn count(
     if matches!(record.outcome, Outcome::Counted(_)) {
         decoded.iter().for_each(&mut add);
     } else {
-        record.outcome.reports().iter().for_each(&mut add);
+        for report in record.outcome.events().iter().filter_map(result_of) {
+            add(&CountedReport::from(report));
+        }
     }
     if ids > 0 {
         count_ids(state, &record.actor.user, "", ids);

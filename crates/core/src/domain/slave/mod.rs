@@ -34,8 +34,8 @@ pub const MAX_LEVELS_PER_REPORT: usize = 64;
 /// Maximum number of gaps per slave and epoch, beyond which the oldest is closed. The same number of closed gaps is
 /// remembered.
 pub const MAX_MISSING_RANGES: usize = 32;
-/// Maximum number of open epochs per slave.
-pub const MAX_OPEN_EPOCHS: usize = 4;
+/// Maximum number of open epochs per slave. Each agent that reports for the slave needs one.
+pub const MAX_OPEN_EPOCHS: usize = 16;
 /// Maximum number of closed epochs that are remembered per slave, to prevent them from reopening.
 pub const MAX_CLOSED_EPOCHS: usize = 64;
 /// Time for which a `report_id` is remembered.
@@ -120,6 +120,8 @@ pub enum ReportRefusal {
     TooManyBytes,
     /// The cluster has reached its slave limit, and the account has used up its daily allowance of additional slaves.
     TooManySlaves,
+    /// The report is for a final day, and the cluster no longer knows whether it has counted it.
+    Forgotten,
 }
 
 /// The status of one report.
@@ -244,6 +246,7 @@ pub(super) fn forgotten(state: &mut State, id: &SlaveId) {
     state.placements.orphans.remove(id);
     state.usage.slaves_with_gauges.remove(id);
     state.placements.histories.release(slave.placement);
+    super::accounting::forgotten::slave_removed(state, &slave);
 }
 
 fn known<'a>(state: &'a State, id: &Name) -> Result<&'a Arc<Slave>, Refusal> {

@@ -143,6 +143,8 @@ enum Chunk {
     Evidence(Vec<evidence::Entry>),
     /// The last survey of a source (since rules version 9).
     Survey(Name, Arc<LastSurvey>),
+    /// Counted and refused usage of final days (since rules version 10).
+    LateUsage(Vec<accounting::late_usage::Entry>),
 }
 
 /// Seat data without the large collections.
@@ -177,6 +179,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         Chunk::Policies(part.map(|(policy, choice)| (*policy, *choice)).collect())
     });
     let gates = chunked(state.gates.entries(), |part| Chunk::Gates(part.collect()));
+    let late_usage = chunked(state.accounting.late_usage.entries(), |part| Chunk::LateUsage(part.collect()));
 
     std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))))
         .chain(slave_chunks(state))
@@ -196,6 +199,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         .chain(token_chunks(&state.accounts))
         .chain(limit_chunks(state))
         .chain(gates)
+        .chain(late_usage)
         .chain(std::iter::once(Chunk::End))
 }
 
@@ -477,6 +481,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::PoolOwners(owners) => state.pools.owners.extend(owners),
         Chunk::Gates(entries) => Arc::make_mut(&mut state.gates).load(entries),
         Chunk::Accounting(part) => state.accounting.load(part),
+        Chunk::LateUsage(entries) => entries.into_iter().for_each(|entry| state.accounting.late_usage.load(entry)),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),

@@ -25,6 +25,7 @@ use crate::domain::seat::SeatCommand;
 use crate::domain::slave::EditSlave;
 use crate::domain::source::SourceCommand;
 use crate::domain::time::Moment;
+use crate::domain::usage::backlog::BacklogReport;
 use crate::domain::usage::batch::ReportBatch;
 use crate::domain::version::Conditional;
 
@@ -69,6 +70,7 @@ pub(in crate::domain) enum StoredCommand {
     Gate(StoredGateCommand),
     AdjustUsage(Box<AdjustUsage>),
     InstallInstead { license: Box<License>, replaced: Vec<LicenseId> },
+    ReportLateUsage { reports: Vec<BacklogReport> },
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -132,7 +134,8 @@ conversions! {
         Conditional(inner),
         MoveSlaves(inner),
         Source(inner),
-        AdjustUsage(inner);
+        AdjustUsage(inner),
+        ReportLateUsage { reports };
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]
         <=> [Command::CreatePool(CreatePool { pool, stack, quota, members, description, owner: None, policy: None })];

@@ -6,6 +6,7 @@ use super::day::PoolUsage;
 use super::report::{CountedReport, ReportRef};
 use super::{id_hash, late, sequence};
 use crate::codec::dictionary::CodedText;
+use crate::domain::accounting::forgotten;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
@@ -42,7 +43,6 @@ pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedRepo
 /// Applies the result of one report, except for the totals that are accumulated in `usage`. Takes O(log n) time for n
 /// slaves.
 fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &mut PoolUsage<'a>) {
-    let report = &counted.report;
     let (day, is_today) = match counted.status {
         ReportStatus::Accepted => (state.calendar.today, true),
         ReportStatus::Late(day) => (day, false),
@@ -50,6 +50,18 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         ReportStatus::Refused(_) => return,
     };
 
+    update_slave(state, counted, day, is_today);
+    if is_today {
+        usage.add(state, counted);
+    } else {
+        late::count(state, day, counted.pool, &counted.stack, counted.bytes);
+    }
+}
+
+/// Applies a counted report to its slave, which is created if it is new.
+#[inline]
+pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: Day, is_today: bool) {
+    let report = &counted.report;
     let now = state.now;
     if report.sequence.is_none() {
         remember_id(state, report);
@@ -75,12 +87,6 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         state.usage.slaves_with_gauges.insert(report.slave.into());
     }
     update_pool(state, report.slave, counted.pool, day, &change);
-
-    if is_today {
-        usage.add(state, counted);
-    } else {
-        late::count(state, day, counted.pool, &counted.stack, counted.bytes);
-    }
 }
 
 impl Slave {
@@ -237,6 +243,7 @@ pub(in crate::domain) fn gap_closed(state: &mut State, slave: &SlaveId, epoch: &
 }
 
 pub(in crate::domain) fn epoch_closed(state: &mut State, slave: &SlaveId, epoch: &Name) {
+    forgotten::epoch_closing(state, slave);
     let slave = Arc::make_mut(state.slaves.get_mut(slave).expect("an epoch closes in a slave that reported"));
     sequence::close_epoch(&mut slave.epochs, &mut slave.closed_epochs, epoch);
 }

@@ -10,6 +10,7 @@
 //! [`report`] defines the types for a single report, and [`batch`] defines their encoding in the log and the journal.
 
 pub(super) mod apply;
+pub mod backlog;
 pub mod batch;
 pub mod day;
 pub mod late;
@@ -33,6 +34,7 @@ use super::account::user::Actor;
 use super::engine::record::{Decided, Outcome};
 use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
+use super::limits::Limits;
 use super::name::{Name, Set, SlaveId};
 use super::pool::{Pool, PoolUid};
 use super::refusal::Refusal;
@@ -138,17 +140,7 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
 /// Sets the result of each report in place. If a slave now has too many sequence gaps or epochs, returns the events
 /// that close the excess ones, each with the index of the report that caused it.
 fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
-    let own_slave = scope::own_slave(state, &actor.user);
-    let mut counter = BatchCounter {
-        state,
-        default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
-        admission: Admission::new(state, &actor.user, !scope::is_fleet(own_slave.as_ref()), reports.len()),
-        own_slave,
-        pending: PendingCounts::new(reports.len()),
-        has_several_reports: reports.len() > 1,
-        ids: BTreeSet::new(),
-        bytes: Vec::new(),
-    };
+    let mut counter = BatchCounter::new(state, actor, reports.len());
 
     let mut closed = Vec::new();
     let mut number = 0;
@@ -168,8 +160,24 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
 }
 
 impl<'s, 'a> BatchCounter<'s, 'a> {
+    #[inline]
+    fn new(state: &'s State, actor: &Actor, reports: usize) -> BatchCounter<'s, 'a> {
+        let own_slave = scope::own_slave(state, &actor.user);
+        BatchCounter {
+            state,
+            default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
+            admission: Admission::new(state, &actor.user, !scope::is_fleet(own_slave.as_ref()), reports),
+            own_slave,
+            pending: PendingCounts::new(reports),
+            has_several_reports: reports > 1,
+            ids: BTreeSet::new(),
+            bytes: Vec::new(),
+        }
+    }
+
     /// Sets the result of one report. If the slave now has too many sequence gaps or epochs, returns the events that
     /// close the excess ones.
+    #[inline]
     fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
         let found = self.state.slaves.find(counted.slot, counted.report.slave);
 
@@ -340,6 +348,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
     /// Marks a report as counted, so that a duplicate later in the same intent is detected. If the slave now has too
     /// many sequence gaps or epochs, returns the events that close the excess ones.
+    #[inline]
     fn mark_counted(&mut self, found: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
         let slave = report.slave;
         let Some(sequence) = report.sequence else {
@@ -382,7 +391,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         };
 
         sequence::mark_counted(&mut pending.0, &report.epoch, sequence, self.state.now);
-        let closed = close_surplus(report, &mut pending);
+        let closed = close_surplus(report, &mut pending, Limits::of(self.state.rules).open_epochs);
         if self.has_several_reports {
             self.pending.put(slave, found.slot, PendingCount::Epochs(pending));
         }
@@ -391,10 +400,10 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 }
 
 /// Closes a slave's sequence gaps and epochs until it no longer has too many of either.
-fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
+fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>), max_epochs: usize) -> Vec<Event> {
     let slave = SlaveId::from(report.slave);
     let mut events = Vec::new();
-    while let Some(surplus) = sequence::surplus(epochs) {
+    while let Some(surplus) = sequence::surplus(epochs, max_epochs) {
         match surplus {
             Surplus::Gap(range) => {
                 sequence::close_gap(epochs, &report.epoch, range);

@@ -43,7 +43,8 @@ pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a
 }
 
 /// Like [`pool_of`], but returns `None` instead of falling back to [`pool_for_all`].
-pub(super) fn chosen_pool<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
+#[must_use]
+pub fn chosen_pool<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
     let named = state.pools.by_slave.get(slave).and_then(|pools| first_active(state, pools));
     named.or_else(|| pool_by_pattern(state, slave)).or_else(|| {
         let requested_pool = if requested.is_empty() { None } else { state.pools.by_name.get(requested) };
@@ -126,6 +127,11 @@ impl Histories {
     #[must_use]
     pub fn by_number(&self) -> &Map<u64, Placement> {
         &self.by_number
+    }
+
+    /// Returns true if any slave has ever reported, even if it has been removed since.
+    pub(in crate::domain) fn has_had_slaves(&self) -> bool {
+        self.next > 0
     }
 
     /// Returns the history with this number.

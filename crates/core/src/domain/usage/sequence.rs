@@ -4,9 +4,7 @@
 use crate::codec::intern::interned;
 use crate::codec::sha256::sha256;
 use crate::domain::name::Name;
-use crate::domain::slave::{
-    Epoch, Epochs, MAX_CLOSED_EPOCHS, MAX_MISSING_RANGES, MAX_OPEN_EPOCHS, Range, ReportRefusal,
-};
+use crate::domain::slave::{Epoch, Epochs, MAX_CLOSED_EPOCHS, MAX_MISSING_RANGES, Range, ReportRefusal};
 use crate::domain::time::Moment;
 
 /// Whether a sequence number has been counted.
@@ -111,8 +109,8 @@ fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
 }
 
 /// Returns the gap or epoch that must be closed, if there are too many.
-pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
-    if epochs.len() > MAX_OPEN_EPOCHS {
+pub fn surplus(epochs: &[Epoch], max_epochs: usize) -> Option<Surplus> {
+    if epochs.len() > max_epochs {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));
     }
 

@@ -24,10 +24,10 @@ fn a_closed_gap_is_refused_and_never_counted() {
     for step in 1..=MAX_MISSING_RANGES as u64 + 1 {
         mark_counted(&mut epochs, name, step * 10, Moment(step));
     }
-    let Some(Surplus::Gap(range)) = surplus(&epochs) else { panic!("33 ranges are one too many") };
+    let Some(Surplus::Gap(range)) = surplus(&epochs, 1) else { panic!("33 ranges are one too many") };
     assert_eq!(range, Range { first: 0, last: 9 });
     close_gap(&mut epochs, name, range);
-    assert_eq!(surplus(&epochs), None);
+    assert_eq!(surplus(&epochs, 1), None);
     assert_eq!(status(&epochs, &[], name, 7), SequenceStatus::Refused(ReportRefusal::GapClosed));
     assert_eq!(status(&epochs, &[], name, 11), SequenceStatus::New);
     assert_eq!(status(&epochs, &[], name, 10), SequenceStatus::Counted);

@@ -23,7 +23,7 @@ use excerpt::Excerpt;
 use licenses::Licenses;
 pub use lines::Lines;
 use lines::{Draft, Kind};
-use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
@@ -294,6 +294,15 @@ fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
     let more = all.count();
     if more > 0 {
         notes.push(format!("{more} further adjustments are not listed."));
+    }
+
+    let late = late_usage::counted(state, scope.from, scope.to).map(|one| one.bytes).fold(0, i64::saturating_add);
+    if late > 0 {
+        notes
+            .push(format!("Another {late} bytes arrived after their days were final. The tables do not include them."));
+    }
+    if late_usage::refused(state, scope.from, scope.to).next().is_some() {
+        notes.push("Some usage that arrived after its day was final was refused, and may be missing.".to_owned());
     }
     notes
 }

@@ -1,6 +1,7 @@
 //! `PUT /usage/adjustments`: corrects the usage of a day.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
+use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
@@ -69,7 +70,10 @@ fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);
     let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
     let of_other_pools = all.filter(|other| other.index == request.index && other.pool != request.pool);
-    let left = reported.saturating_add_signed(of_other_pools.map(|other| other.bytes).fold(0, i64::saturating_add));
+    let late = late_usage::counted(&call.view().state, day, day);
+    let of_index = late.filter(|late| late.target.index.as_deref() == Some(index.as_str()));
+    let changes = of_other_pools.map(|other| other.bytes).chain(of_index.map(|late| late.bytes));
+    let left = reported.saturating_add_signed(changes.fold(0, i64::saturating_add));
 
     if request.bytes < 0 && request.bytes.unsigned_abs() > left {
         return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(left))));

@@ -1,5 +1,6 @@
 //! The period of a request, and how much of it the cluster has data for.
 
+use quartermaster_core::domain::accounting::late_usage::has_refusal;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
@@ -9,7 +10,7 @@ use quartermaster_core::projection::statement::{Period, SeatDays};
 
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::{Call, Result, date};
-use crate::native::schema::{Date, DayRange, DayState, PeriodCoverage, PeriodPreset};
+use crate::native::schema::{Date, DayRange, DayState, PeriodCoverage, PeriodPreset, days_text};
 
 pub(in crate::native) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
     BadRequest::BadQuery { name, what: what.into() }.into()
@@ -91,7 +92,14 @@ impl<'a> Gaps<'a> {
     pub(in crate::native) fn of_volume(&mut self, kept_from: Day) -> PeriodCoverage {
         let state = self.state;
         let days: Vec<Day> = self.period.volume_days(state).filter(|day| *day >= kept_from).collect();
-        self.coverage("Volume", &days, |day| day_state::of_volume(state, day))
+
+        let refused: Vec<Date> =
+            self.period.recent_days(state).filter(|day| has_refusal(state, *day)).map(Date::from).collect();
+        if !refused.is_empty() {
+            self.notes
+                .push(format!("Volume may be missing for {}, because late usage was refused.", days_text(&refused)));
+        }
+        self.coverage("Volume", &days, &refused, |day| day_state::of_volume(state, day))
     }
 
     pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
@@ -103,7 +111,7 @@ impl<'a> Gaps<'a> {
 
         let partial = measured.partial_day();
         let coverage =
-            self.coverage(what, &measured.days(), |day| day_state::of_measured(state, day, Some(day) != partial));
+            self.coverage(what, &measured.days(), &[], |day| day_state::of_measured(state, day, Some(day) != partial));
         if !is_measured {
             let how = "Run `quartermaster cluster upgrade`.";
             self.notes
@@ -112,8 +120,14 @@ impl<'a> Gaps<'a> {
         coverage
     }
 
-    /// `days` are those with any data, and `state_of` is asked only about them.
-    fn coverage(&mut self, what: &str, days: &[Day], state_of: impl Fn(Day) -> DayState) -> PeriodCoverage {
+    /// `days` are those with any data, and `state_of` is asked only about them. The `explained` days already have a note.
+    fn coverage(
+        &mut self,
+        what: &str,
+        days: &[Day],
+        explained: &[Date],
+        state_of: impl Fn(Day) -> DayState,
+    ) -> PeriodCoverage {
         let Gaps { state, period, .. } = *self;
         let state_of = |day| if days.binary_search(&day).is_ok() { state_of(day) } else { DayState::Unknown };
         let covered = count(days.len());
@@ -123,7 +137,10 @@ impl<'a> Gaps<'a> {
                 let length = period.length(state);
                 self.notes.push(format!("{what} is only available from {first}, for {covered} of {length} days."));
             }
-            let unknown = DayState::Unknown.days_in(&states(state, Period { from: first, ..period }, state_of));
+            let since_first = Period { from: first, ..period };
+            let unknown = since_first.recent_days(state).filter(|day| state_of(*day) == DayState::Unknown);
+            let unexplained: Vec<Date> = unknown.map(Date::from).filter(|day| !explained.contains(day)).collect();
+            let unknown = days_text(&unexplained);
             if !unknown.is_empty() {
                 self.notes.push(format!(
                     "{what} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."

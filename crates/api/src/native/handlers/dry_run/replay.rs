@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::account::license;
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::cluster::settings::MAX_RETENTION_DAYS;
 use quartermaster_core::domain::engine::record::{Record, Stored};
 use quartermaster_core::domain::event::{DayUse, Event};
@@ -133,6 +134,9 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
     if known > from && !notes.is_empty() {
         notes.push(format!("No usage data is available before {known}."));
+    }
+    if !notes.is_empty() && adjustment::changes(&before.state, from, today).next().is_some() {
+        notes.push("Like warnings, the replay leaves out adjustments and late usage.".to_owned());
     }
     Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
 }

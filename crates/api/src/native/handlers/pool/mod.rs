@@ -1,5 +1,6 @@
 //! Handlers for pools.
 
+pub(super) mod misnamed;
 pub(super) mod owned;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,6 +3,7 @@
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::check_name;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::time::MAX_LATE_DAYS;
 use quartermaster_core::projection::headroom::Headroom;
 
 use crate::native::handlers::{Call, Result, bad_body, gate};
@@ -36,5 +37,11 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         patterns: headroom.patterns.into_iter().map(|(pattern, pool)| (pattern, pool.name.to_string())).collect(),
         denied: headroom.denied,
         tracks_agents: state.rules.has_gates(),
+        late_usage: state.rules.has_late_usage().then(|| schema::LateUsageTerms {
+            zone: state.settings.zone.to_string(),
+            final_before: state.calendar.starts[MAX_LATE_DAYS].into(),
+            // Unlike this node's clock, the time of the last record cannot be ahead of any later record.
+            unsent_at: state.now.into(),
+        }),
     }))
 }

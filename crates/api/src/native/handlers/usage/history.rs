@@ -57,6 +57,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
         kept_from: Some(kept_from.into()),
         days: days.collect(),
         states: period::states(breakdown.state, Period { from, to }, state_of),
+        unadjusted_days: unadjusted(breakdown, from.0..=to.0),
     }))
 }
 
@@ -74,7 +75,14 @@ pub(in crate::native) fn totals(call: &Call) -> Result {
         share_permille: u64::try_from(u128::from(used_bytes) * 1_000 / u128::from(bytes.max(1))).unwrap_or_default(),
     });
     let by = breakdown.by.name().into();
-    Ok(Response::ok(&schema::UsageTotals { from: from.into(), to: to.into(), by, bytes, rows: rows.collect() }))
+    Ok(Response::ok(&schema::UsageTotals {
+        from: from.into(),
+        to: to.into(),
+        by,
+        bytes,
+        rows: rows.collect(),
+        unadjusted_days: unadjusted(breakdown, from.0..=to.0),
+    }))
 }
 
 /// Parses the `from` and `to` parameters, which default to the last week.
@@ -112,8 +120,9 @@ pub(in crate::native) fn changes(call: &Call) -> Result {
         used_bytes,
         before_bytes,
     });
+    let unadjusted_days = unadjusted(breakdown, [against.0, day.0]);
     let [day, against, kept_from] = [day, against, kept_from].map(Into::into);
-    Ok(Response::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect() }))
+    Ok(Response::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect(), unadjusted_days }))
 }
 
 /// The largest users of a day.
@@ -142,7 +151,13 @@ pub(in crate::native) fn top(call: &Call) -> Result {
         over,
         kept_from,
         rows: rows.collect(),
+        unadjusted_days: unadjusted(breakdown, day.back(top::DAYS).0..=day.0),
     }))
+}
+
+/// Returns those of the days whose adjustments or late usage the breakdown leaves out.
+fn unadjusted(breakdown: Breakdown<'_>, days: impl IntoIterator<Item = u32>) -> Vec<schema::Date> {
+    days.into_iter().map(Day).filter(|day| breakdown.omits_adjustments(*day)).map(Into::into).collect()
 }
 
 /// Parses the `day` parameter, which defaults to `ago` days before today.

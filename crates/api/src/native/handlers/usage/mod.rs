@@ -3,6 +3,7 @@
 pub(crate) mod forecast;
 pub(crate) mod headroom;
 pub(crate) mod history;
+pub(crate) mod late;
 pub(super) mod stream;
 
 use std::collections::BTreeMap;
@@ -77,7 +78,10 @@ async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nod
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
     })
     .await?;
+    with_agent_headers(call, response, nodes, consistency).await
+}
 
+async fn with_agent_headers(call: &mut Call, response: Response, nodes: &str, consistency: Consistency) -> Result {
     let response = response.with(NODES, nodes);
     let view = match call.cx.replica.view(consistency, call.head.deadline).await {
         Ok(view) => view,
@@ -211,6 +215,7 @@ pub(super) async fn submit<T>(
 }
 
 /// Builds the result of one report. `compliant_placement` caches a placement history that has no violations.
+#[inline]
 fn result<'a>(
     counted: &'a CountedReport<'_>,
     pool: Option<&'a Name>,

@@ -53,8 +53,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::late_reports_note(state, period));
     }
-    if adjustment::between(state, period.from, period.to).next().is_some() {
-        renewals.notes.push("The volume includes adjustments, but warnings follow what was reported.".to_owned());
+    if adjustment::changes(state, period.from, period.to).next().is_some() {
+        renewals.notes.push("The volume includes adjustments or late usage, which warnings do not follow.".to_owned());
     }
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }

@@ -72,9 +72,12 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
         sheet.row(&[&coverage[..], &charge, &bytes(index.used_bytes, index.reported_bytes)].concat());
     }
 
-    for adjustment in &statement.adjustments {
+    let included = statement.adjustments.iter().map(|one| (one, if one.late { "late_usage" } else { "adjustment" }));
+    let excluded = statement.excluded_adjustments.iter();
+    let excluded = excluded.map(|one| (one, if one.late { "refused_usage" } else { "excluded_adjustment" }));
+    for (adjustment, kind) in included.chain(excluded) {
         let details = [
-            text("kind", "adjustment"),
+            text("kind", kind),
             text("name", adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL)),
             value("day", adjustment.day),
             text("index", adjustment.index.as_deref().unwrap_or_default()),

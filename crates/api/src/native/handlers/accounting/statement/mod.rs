@@ -80,6 +80,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         paying_groups: query.paying.iter().map(Name::to_string).collect(),
         indexes: Vec::new(),
         adjustments: Vec::new(),
+        excluded_adjustments: Vec::new(),
     };
 
     let mut gaps = Gaps::new(&call.view().state, query.period);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
@@ -14,8 +14,8 @@ use super::super::period::late_reports_note;
 use super::{Call, Gaps, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
-use crate::native::schema::{Statement, StatementIndex, StatementPool, UsageAdjustment};
-use crate::native::views::accounting::usage_adjustment;
+use crate::native::schema::{Statement, StatementIndex, StatementPool};
+use crate::native::views::accounting::{counted_usage, refused_usage, usage_adjustment};
 
 pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
     let state = &*call.view().state;
@@ -24,13 +24,14 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
     let breakdown = Breakdown { state, usage: &call.view().usage, by, pools: None };
     let period = Period { from: query.period.from.max(breakdown.kept_from()), ..query.period };
 
-    statement.adjustments = adjustments(state, period, query.stack, owned.as_ref());
+    list_adjustments(statement, state, period, query.stack, owned.as_ref());
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
     } else {
         statement.indexes = indexes(breakdown, period, query.cost);
         if statement.adjustments.iter().any(|one| one.index.is_none()) {
-            statement.adjustments.retain(|one| one.index.is_some());
+            statement.excluded_adjustments.extend(statement.adjustments.extract_if(.., |one| one.index.is_none()));
+            statement.excluded_adjustments.sort_by_key(|one| one.day);
             statement.notes.push("This period has adjustments that name no index. They are not included.".to_owned());
         }
     }
@@ -40,7 +41,9 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
         pools.chain(statement.indexes.iter().map(|index| (index.used_bytes, index.cost_cents))).collect();
     statement.used_bytes = rows.iter().map(|(bytes, _)| *bytes).fold(0, u64::saturating_add);
     if !rows.is_empty() || statement.seat_types.is_empty() {
-        statement.volume_coverage = Some(gaps.of_volume(period.from));
+        let mut coverage = gaps.of_volume(period.from);
+        coverage.is_final &= statement.excluded_adjustments.is_empty();
+        statement.volume_coverage = Some(coverage);
     }
 
     let notes = &mut statement.notes;
@@ -103,18 +106,28 @@ fn indexes(breakdown: Breakdown<'_>, period: Period, cost: Option<u64>) -> Vec<S
     rows.collect()
 }
 
-fn adjustments(
+fn list_adjustments(
+    statement: &mut Statement,
     state: &State,
     period: Period,
     stack: Option<&str>,
     owned: Option<&BTreeSet<Name>>,
-) -> Vec<UsageAdjustment> {
+) {
     let is_listed = |pool: Option<PoolUid>| {
         let history = pool.and_then(|pool| state.pools.histories.get(&pool));
         let current = pool.and_then(|pool| state.pools.names.get(&pool));
         stack.is_none_or(|stack| history.is_some_and(|pool| pool.stack.eq_ignore_ascii_case(stack)))
             && owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
     };
-    let all = period.recent_days(state).flat_map(|day| adjustment::between(state, day, day));
-    all.filter(|one| is_listed(one.target.pool)).map(usage_adjustment).collect()
+
+    for day in period.recent_days(state) {
+        let late = late_usage::counted(state, day, day).filter(|one| is_listed(one.target.pool));
+        statement.adjustments.extend(late.map(|one| counted_usage(state, one)));
+
+        let manual = adjustment::between(state, day, day).filter(|one| is_listed(one.target.pool));
+        statement.adjustments.extend(manual.map(usage_adjustment));
+
+        let refused = late_usage::refused(state, day, day).filter(|one| is_listed(one.pool));
+        statement.excluded_adjustments.extend(refused_usage(state, refused));
+    }
 }

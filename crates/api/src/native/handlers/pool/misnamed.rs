@@ -1,0 +1,74 @@
+//! Finds the entries of pools that are probably meant for a slave, but do not match its id.
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::pool::Pool;
+use quartermaster_core::domain::slave::{Slave, pattern};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::placement::chosen_pool;
+use quartermaster_presentation::health::{Advice as _, item, option, with_name};
+
+use crate::native::schema::{AttentionItem, Severity, Topic};
+
+/// Maximum time since a slave's last report. After that, it has probably been retired.
+const MAX_IDLE_MS: u64 = 3 * 86_400_000;
+/// Maximum number of slaves that are examined, because every page of the console asks for these items.
+const MAX_EXAMINED: usize = 50_000;
+
+/// Returns an item for each of the first `most` pools with such an entry, and one for all other affected slaves.
+pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionItem> {
+    if state.pools.by_slave.is_empty() {
+        return Vec::new();
+    }
+
+    let warning = |text: String| item(Severity::Warn, Topic::Pool, "pool_entry_unmatched", text);
+    let mut items = Vec::new();
+    let mut listed = BTreeSet::new();
+    let mut rest = 0_u64;
+    let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
+    for slave in active.take(MAX_EXAMINED) {
+        let Some((pool, name)) = intended_pool(state, slave) else { continue };
+        if items.len() == most || !listed.insert(pool.uid) {
+            rest += 1;
+            continue;
+        }
+
+        let Some(entry) = pool.members.named.iter().find(|entry| pattern::matches(entry, &name)) else { continue };
+        let what = if name == slave.label.as_str() { "the label" } else { "another spelling" };
+        let text = format!(
+            "pool {} lists {}, which matches only {what} of slave {}",
+            pool.name,
+            pattern::written(entry),
+            slave.id
+        );
+        let step = "move the slave into the pool; pools match a slave's exact id, and never its label";
+        let command = with_name("slave move", &slave.id, &option("--to", &pool.name));
+        items.push(warning(text).next(step, &command).about(&pool.name));
+    }
+
+    if rest > 0 {
+        let text = format!("more slaves that a pool lists only by label or in another spelling: {rest}");
+        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list"));
+    }
+    items
+}
+
+/// If no pool lists a slave, returns the pool that lists its label, or the label in lower case and without a domain. Also
+/// returns the name that matched.
+fn intended_pool<'a>(state: &'a State, slave: &Slave) -> Option<(&'a Pool, String)> {
+    if chosen_pool(state, &slave.id, "").is_some() {
+        return None;
+    }
+
+    let short = slave.label.split('.').next().unwrap_or_default().to_ascii_lowercase();
+    for name in [slave.label.as_str(), short.as_str()] {
+        // If a slave has this name as its id, the entry is meant for that one.
+        if let Some(pool) = chosen_pool(state, name, "")
+            && slave.pool != Some(pool.uid)
+            && !state.slaves.contains_key(name)
+        {
+            return Some((pool, name.to_owned()));
+        }
+    }
+    None
+}

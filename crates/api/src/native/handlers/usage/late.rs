@@ -1,0 +1,114 @@
+//! `POST /usage/late`: accepts a backlog that may reach into final days, and tells the operator about its effects.
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::domain::accounting::late_usage;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::slave::MAX_REPORTS_PER_INTENT;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Day, Moment};
+use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
+use quartermaster_core::domain::usage::report::CountedReport;
+use quartermaster_presentation::health::{Advice as _, item};
+use quartermaster_replica::{Consistency, Reply};
+use quartermaster_system::zone::Zone;
+
+use super::{NODES, next_report, node_urls, record_metrics, result, translate, with_agent_headers};
+use crate::native::handlers::accounting::period::day_of;
+use crate::native::handlers::{Call, Result, bad_body};
+use crate::native::schema;
+use crate::native::schema::{AttentionItem, Date, Severity, Topic, days_text};
+use crate::native::views::pool::pool_name;
+use crate::native::views::usage::report_status;
+use crate::response::Response;
+use crate::shedding;
+
+/// How long a change to a final day stays among the items that need attention.
+const LISTED_MS: u64 = 7 * 86_400_000;
+
+pub(in crate::native) async fn report(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::Backlog>().await?;
+    let reports = dated(&call.view().state, request)?;
+    let response = {
+        let reply = call.submit(Command::ReportLateUsage { reports }, &body).await?;
+        respond(call, &reply)
+    };
+
+    if call.head.header(NODES).is_none() {
+        return Ok(response);
+    }
+    let nodes = node_urls(&call.cx.replica.status().members);
+    with_agent_headers(call, response, &nodes, Consistency::Stale).await
+}
+
+fn dated(state: &State, request: schema::Backlog) -> Result<Vec<BacklogReport>> {
+    if !(1..=MAX_REPORTS_PER_INTENT).contains(&request.reports.len()) {
+        return Err(bad_body(format!("a request must have between 1 and {MAX_REPORTS_PER_INTENT} reports")));
+    }
+
+    let zone = Zone::named(&state.settings.zone);
+    let mut reports = Vec::new();
+    for sent in request.reports {
+        let report = translate(sent.report)?;
+        let day = day_of(Date(zone.local(report.time.unwrap_or(state.now).into()).date()));
+        reports.push(BacklogReport { report, day, unsent_at: sent.unsent_at.map(|at| Moment(at.millis())) });
+    }
+    Ok(reports)
+}
+
+fn respond(call: &Call, reply: &Reply) -> Response {
+    let state = &*reply.view.state;
+    let events = reply.outcome.events();
+    let all: Vec<CountedReport<'_>> = events.iter().filter_map(result_of).map(CountedReport::from).collect();
+
+    let mut results = Vec::new();
+    for counted in &all {
+        let pool = counted.pool.and_then(|uid| pool_name(state, uid));
+        results.push(result(counted, pool, &mut None, state));
+        if call.head.dry_run {
+            continue;
+        }
+
+        // Like warnings, the metrics of volume do not follow late usage.
+        let (status, _, day) = report_status(&counted.status);
+        if day.is_some_and(|day| day < state.calendar.oldest()) {
+            call.cx.request_metrics.record_reports(status, 1);
+        } else {
+            record_metrics(std::slice::from_ref(counted), pool, &call.cx.request_metrics);
+        }
+    }
+
+    let next = next_report(all.iter().map(|counted| counted.report.slave), state).unwrap_or_default();
+    let next_report_in_ms = next + shedding::extra_report_delay_ms(call, &state.settings);
+    Response::ok(&schema::UsageAnswer { results, next_report_in_ms })
+}
+
+/// Returns an item for the final days that have changed lately, and one for those whose usage was refused.
+pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
+    let today = state.calendar.today;
+    let mut items = Vec::new();
+
+    let counted = late_usage::counted(state, Day(0), today).map(|late| (late.target.day, late.at));
+    if let Some((days, command)) = recent(state, counted) {
+        let text = format!("late usage has changed days that were final: {days}");
+        let step = "correct any bill that you have already sent for these days";
+        items.push(item(Severity::Info, Topic::Stack, "late_usage", text).next(step, &command));
+    }
+
+    let refused = late_usage::refused(state, Day(0), today).map(|late| (late.day, late.at));
+    if let Some((days, command)) = recent(state, refused) {
+        let text = format!("late usage was refused, and may be missing from {days}");
+        let step = "see the statement for the slaves and the reasons, and fix the cause or adjust the usage";
+        items.push(item(Severity::Warn, Topic::Stack, "late_usage_refused", text).next(step, &command));
+    }
+    items
+}
+
+/// Lists the days that have changed within [`LISTED_MS`], and returns the command that shows their statement.
+fn recent(state: &State, changes: impl Iterator<Item = (Day, Moment)>) -> Option<(String, String)> {
+    let listed = state.now.minus_ms(LISTED_MS)..=state.now;
+    let days: BTreeSet<Day> = changes.filter(|(_, at)| listed.contains(at)).map(|(day, _)| day).collect();
+    let command = format!("statement --from {} --to {}", days.first()?, days.last()?);
+    let dates: Vec<Date> = days.into_iter().map(Date::from).collect();
+    Some((days_text(&dates), command))
+}

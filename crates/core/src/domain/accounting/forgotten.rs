@@ -1,0 +1,86 @@
+//! Remembers up to which time the cluster has discarded sequence numbers (since rules version 10). A report that was
+//! sent before that time may have been counted already, although it no longer looks like a duplicate.
+//!
+//! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::name::Map;
+use crate::domain::rules::Rules;
+use crate::domain::slave::spelling::canonical;
+use crate::domain::slave::{MAX_CLOSED_EPOCHS, Slave};
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+use crate::domain::usage::sequence::epoch_hash;
+
+/// The latest times at which discarded sequence numbers can have been counted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::domain) struct Forgotten {
+    /// The time that applies to all slaves, because older rules did not record which ones they removed.
+    all: Moment,
+    /// The times by a short hash of the slave or epoch, which bounds their number. A collision can cause a refusal, but
+    /// cannot count a report twice.
+    by_hash: Map<u16, Moment>,
+}
+
+impl Forgotten {
+    fn get(&self, key: u16) -> Moment {
+        self.by_hash.get(&key).copied().unwrap_or_default().max(self.all)
+    }
+}
+
+fn slave_key(slave: &str) -> u16 {
+    epoch_hash(&canonical(slave)) as u16
+}
+
+fn epoch_key(slave: &str, hash: u64) -> u16 {
+    slave_key(slave) ^ (hash as u16)
+}
+
+fn note(state: &mut State, key: u16, at: Moment) {
+    if state.rules.has_late_usage() {
+        let latest = state.accounting.forgotten.by_hash.entry(key).or_default();
+        *latest = at.max(*latest);
+    }
+}
+
+/// Starts the record in a cluster that may already have removed slaves.
+pub(in crate::domain) fn start(state: &mut State) {
+    if state.placements.histories.has_had_slaves() {
+        state.accounting.forgotten.all = state.now;
+    }
+}
+
+pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
+    note(state, slave_key(&slave.id), slave.last_report);
+}
+
+/// Records the closed epoch that a slave discards, if any, when it closes another.
+pub(in crate::domain) fn epoch_closing(state: &mut State, id: &str) {
+    let Some(slave) = state.slaves.get(id) else { return };
+    if slave.closed_epochs.len() >= MAX_CLOSED_EPOCHS {
+        let key = epoch_key(id, slave.closed_epochs[0]);
+        let now = state.now;
+        note(state, key, now);
+    }
+}
+
+/// Limits all times to the present, after cluster time was set back.
+pub(in crate::domain) fn time_back(state: &mut State) {
+    let now = state.now;
+    let forgotten = &mut state.accounting.forgotten;
+    forgotten.all = forgotten.all.min(now);
+    forgotten.by_hash = forgotten.by_hash.iter().map(|(key, at)| (*key, now.min(*at))).collect();
+}
+
+/// Returns true if the cluster would recognize every report of this epoch that it has counted at `since` or later.
+pub(in crate::domain) fn remembers(state: &State, id: &str, epoch: &str, since: Moment) -> bool {
+    let forgotten = &state.accounting.forgotten;
+    let was_never_removed = forgotten.get(slave_key(id)) < since;
+    let Some(slave) = state.slaves.get(id) else { return was_never_removed };
+
+    // An earlier report of the same intent can displace a closed epoch that the state still has.
+    let hash = epoch_hash(epoch);
+    let has_epoch = slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;
+    has_epoch && !slave.closed_epochs.contains(&hash) && (was_never_removed || slave.first_report < since)
+}

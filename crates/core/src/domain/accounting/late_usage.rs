@@ -1,0 +1,234 @@
+//! Usage that arrived after its day had become final (since rules version 10).
+//!
+//! Like an [adjustment](super::adjustment), it is stored beside the reported totals, but it accumulates. A refused report
+//! is kept until it is counted, so that its day does not look complete.
+
+use serde::{Deserialize, Serialize};
+
+use super::adjustment::Target;
+use super::volume;
+use crate::domain::name::{Map, Name, SlaveId};
+use crate::domain::pool::PoolUid;
+use crate::domain::slave::{ReportRefusal, ReportStatus};
+use crate::domain::state::State;
+use crate::domain::time::{Day, Moment, WrongDays};
+use crate::domain::usage::backlog::LateUsageReported;
+
+/// Maximum size of an account's entries, which is enough for about 200,000 combinations of day, pool and index. Further
+/// usage is still counted, but for [`OTHER_INDEX`].
+pub const MAX_STORED_BYTES: usize = 16 << 20;
+/// The size of an account's entries from which a refusal only marks its day. This leaves room for counted usage.
+const MAX_STORED_BYTES_FOR_REFUSALS: usize = MAX_STORED_BYTES / 2;
+/// The size that an entry is charged in addition to its names.
+const ENTRY_BYTES: usize = 64;
+/// The index that stands for those which were not stored individually.
+pub const OTHER_INDEX: &str = "(other)";
+/// The fingerprint of a day's mark for refusals that were not stored individually. No report has it.
+const OTHER_REFUSALS: u64 = 0;
+
+/// The late usage of a pool and an index on one day.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counted {
+    /// The target always has an index, which is empty for rows that named none.
+    pub target: Target,
+    pub bytes: i64,
+    /// The time of the latest addition.
+    pub at: Moment,
+    /// The account that created the entry, and is charged for it.
+    account: Name,
+}
+
+impl Counted {
+    fn size(&self) -> usize {
+        ENTRY_BYTES + self.target.index.as_deref().map_or(0, str::len)
+    }
+}
+
+/// A report for a final day that was refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refused {
+    pub day: Day,
+    /// The pool in which the report would have been counted.
+    pub pool: Option<PoolUid>,
+    pub slave: SlaveId,
+    pub reason: ReportRefusal,
+    /// The size of the report, or 0 if this entry marks refusals that were not stored individually.
+    pub bytes: u64,
+    /// The time of the first refusal.
+    pub at: Moment,
+    fingerprint: u64,
+    epoch: Name,
+    sequence: Option<u64>,
+    account: Name,
+}
+
+impl Refused {
+    fn size(&self) -> usize {
+        ENTRY_BYTES + self.slave.len() + self.epoch.len()
+    }
+}
+
+/// A part of [`LateUsage`] in a checkpoint. New variants go at the end.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::domain) enum Entry {
+    Counted(Counted),
+    Refused(Refused),
+}
+
+/// The late usage of the days that are kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(in crate::domain) struct LateUsage {
+    counted: Map<Target, Counted>,
+    /// Refusals by day and fingerprint, so that a repeated report has only one entry.
+    refused: Map<(Day, u64), Refused>,
+    /// The size of each account's entries.
+    stored_bytes: Map<Name, usize>,
+}
+
+impl LateUsage {
+    pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.counted.values().cloned().map(Entry::Counted).chain(self.refused.values().cloned().map(Entry::Refused))
+    }
+
+    pub(in crate::domain) fn load(&mut self, entry: Entry) {
+        match entry {
+            Entry::Counted(counted) => self.add(counted),
+            Entry::Refused(refused) => self.add_refusal(refused),
+        }
+    }
+
+    /// Moves entries along with the usage of wrongly dated days.
+    pub(super) fn redate(&mut self, wrong: WrongDays) {
+        let old = std::mem::take(self);
+        for (_, mut counted) in old.counted {
+            counted.target.day = wrong.right_date(counted.target.day);
+            self.add(counted);
+        }
+        for (_, mut refused) in old.refused {
+            refused.day = wrong.right_date(refused.day);
+            self.add_refusal(refused);
+        }
+    }
+
+    fn stored_by(&self, account: &Name) -> usize {
+        self.stored_bytes.get(account).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, counted: Counted) {
+        if let Some(known) = self.counted.get_mut(&counted.target) {
+            known.bytes = known.bytes.saturating_add(counted.bytes);
+            known.at = counted.at;
+            return;
+        }
+
+        *self.stored_bytes.entry(counted.account.clone()).or_default() += counted.size();
+        self.counted.insert(counted.target.clone(), counted);
+    }
+
+    fn add_refusal(&mut self, refused: Refused) {
+        let key = (refused.day, refused.fingerprint);
+        if self.refused.contains_key(&key) {
+            return;
+        }
+
+        *self.stored_bytes.entry(refused.account.clone()).or_default() += refused.size();
+        self.refused.insert(key, refused);
+    }
+
+    fn remove_refusal(&mut self, key: (Day, u64)) {
+        if let Some(refused) = self.refused.remove(&key) {
+            self.refund(&refused.account, refused.size());
+        }
+    }
+
+    fn refund(&mut self, account: &Name, size: usize) {
+        let left = self.stored_by(account).saturating_sub(size);
+        if left == 0 {
+            self.stored_bytes.remove(account);
+        } else {
+            self.stored_bytes.insert(account.clone(), left);
+        }
+    }
+
+    fn count(&mut self, event: &LateUsageReported, at: Moment) {
+        let report = &event.report;
+
+        // A refused report returns either unchanged or in a new epoch. Any other report merely has the same content.
+        let key = (event.day, event.fingerprint);
+        if self.refused.get(&key).is_some_and(|old| old.epoch != report.epoch || old.sequence == report.sequence) {
+            self.remove_refusal(key);
+        }
+
+        for row in report.rows.iter().filter(|row| row.bytes > 0) {
+            let mut target = Target { day: event.day, pool: report.pool, index: Some(row.index.clone()) };
+            if self.stored_by(&event.account) >= MAX_STORED_BYTES && !self.counted.contains_key(&target) {
+                target.index = Some(OTHER_INDEX.into());
+            }
+            let bytes = i64::try_from(row.bytes).unwrap_or(i64::MAX);
+            self.add(Counted { target, bytes, at, account: event.account.clone() });
+        }
+    }
+
+    fn refuse(&mut self, event: &LateUsageReported, reason: &ReportRefusal, at: Moment) {
+        if event.bytes == 0 || self.refused.contains_key(&(event.day, event.fingerprint)) {
+            return;
+        }
+
+        let has_room = self.stored_by(&event.account) < MAX_STORED_BYTES_FOR_REFUSALS;
+        self.add_refusal(Refused {
+            day: event.day,
+            pool: event.pool,
+            slave: event.report.slave.clone(),
+            reason: reason.clone(),
+            bytes: if has_room { event.bytes } else { 0 },
+            at,
+            fingerprint: if has_room { event.fingerprint } else { OTHER_REFUSALS },
+            epoch: event.report.epoch.clone(),
+            sequence: event.report.sequence,
+            account: event.account.clone(),
+        });
+    }
+}
+
+/// Returns the late usage of a range of days, in order.
+pub fn counted(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Counted> {
+    let later = state.accounting.late_usage.counted.range(Target { day: from, pool: None, index: None }..);
+    later.map(|(_, counted)| counted).take_while(move |counted| counted.target.day <= to)
+}
+
+/// Returns the refused reports of a range of days, in the order of the days.
+pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Refused> {
+    let later = state.accounting.late_usage.refused.range((from, 0_u64)..);
+    later.map(|(_, refused)| refused).take_while(move |refused| refused.day <= to)
+}
+
+/// Returns true if a day may lack usage because a report was refused.
+#[must_use]
+pub fn has_refusal(state: &State, day: Day) -> bool {
+    refused(state, day, day).next().is_some()
+}
+
+pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) {
+    let now = state.now;
+    match &event.report.status {
+        ReportStatus::Late(_) => state.accounting.late_usage.count(event, now),
+        // A day that is not kept is unknown in any case.
+        ReportStatus::Refused(reason) if event.day >= volume::first_day(state) => {
+            state.accounting.late_usage.refuse(event, reason, now);
+        }
+        ReportStatus::Refused(_) | ReportStatus::Accepted | ReportStatus::Duplicate => {}
+    }
+}
+
+/// Drops the entries of days that have left the archive.
+pub(in crate::domain) fn forget_old(state: &mut State) {
+    let first = volume::first_day(state);
+    let late = &mut state.accounting.late_usage;
+    while let Some((target, counted)) = late.counted.get_min().filter(|(target, _)| target.day < first).cloned() {
+        late.counted.remove(&target);
+        late.refund(&counted.account, counted.size());
+    }
+    while let Some(key) = late.refused.get_min().map(|(key, _)| *key).filter(|(day, _)| *day < first) {
+        late.remove_refusal(key);
+    }
+}

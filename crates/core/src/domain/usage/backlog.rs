@@ -1,0 +1,203 @@
+//! Counts a reporter's backlog, which may reach into days that are final (since rules version 10).
+//!
+//! Every report passes the checks of an ordinary one, and is counted as such if its day still accepts it. A reporter can
+//! therefore send its reports in order, without knowing where that limit is. The others become [`late_usage`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::report::{CountedReport, ReportRef};
+use super::{BatchCounter, apply, placement, shape};
+use crate::codec;
+use crate::codec::blake3::blake3;
+use crate::domain::account::user::Actor;
+use crate::domain::accounting::{adjustment, forgotten, late_usage};
+use crate::domain::engine::record::RECORD_FORMAT;
+use crate::domain::event::{Event, ReportCounted};
+use crate::domain::name::{Name, SlaveId, is_name};
+use crate::domain::pool::PoolUid;
+use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::slave::spelling::{canonical, known_as};
+use crate::domain::slave::{MAX_REPORTS_PER_INTENT, Report, ReportRefusal, ReportStatus};
+use crate::domain::state::State;
+use crate::domain::time::{Day, Moment};
+
+/// Maximum time by which a reporter's clock is assumed to be ahead of cluster time.
+pub const MAX_CLOCK_LEAD_MS: u64 = 3_600_000;
+
+/// A report that is to be counted even if its day is final.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BacklogReport {
+    pub report: Report,
+    /// The date of the report's time. The accepting node supplies it, because the rules know no time zones.
+    pub day: Day,
+    /// A cluster time before which the report was certainly not sent.
+    pub unsent_at: Option<Moment>,
+}
+
+impl BacklogReport {
+    /// Returns the earliest time at which an earlier attempt can have been counted.
+    fn earliest_attempt(&self, now: Moment) -> Moment {
+        match self.unsent_at {
+            Some(at) if at <= now => at,
+            Some(_) | None => self.report.time.unwrap_or_default().minus_ms(MAX_CLOCK_LEAD_MS),
+        }
+    }
+}
+
+/// A report for a final day, which was either counted or refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateUsageReported {
+    pub report: ReportCounted,
+    pub day: Day,
+    /// The pool and the size of the report, even if it was refused.
+    pub pool: Option<PoolUid>,
+    pub bytes: u64,
+    /// A hash of the slave, time and rows, which identifies the report even after it was renumbered. It is never 0.
+    pub fingerprint: u64,
+    /// The account that sent the report.
+    pub account: Name,
+}
+
+/// Returns one event for each report, followed by events for any gaps and epochs that the report has closed.
+pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogReport]) -> Result<Vec<Event>, Refusal> {
+    if !state.rules.has_late_usage() {
+        return Err(Refusal::RuleBroken { what: "this command requires rules version 10".into() });
+    }
+    if backlog.len() > MAX_REPORTS_PER_INTENT {
+        return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
+    }
+
+    let backlog = normalized(state, backlog);
+    let mut counter = BatchCounter::new(state, actor, backlog.len());
+    let mut events = Vec::with_capacity(backlog.len());
+    for sent in &backlog {
+        let mut counted = CountedReport { report: ReportRef::from(&sent.report), ..CountedReport::default() };
+        let mut closed = counter.count_report(&mut counted);
+
+        // The age is checked after the scope, the form and the sequence number, so such a report has passed those checks.
+        if counted.status == ReportStatus::Refused(ReportRefusal::TooOld) {
+            match counter.count_as_late_usage(sent, &mut counted) {
+                Ok(surplus) => closed = surplus,
+                Err(refusal) => counted.status = ReportStatus::Refused(refusal),
+            }
+        }
+
+        events.push(result_event(state, actor, sent, counted));
+        events.extend(closed);
+    }
+    Ok(events)
+}
+
+/// Gives each slave its known spelling. Also limits each date to the final days, because the calendar can disagree with
+/// the accepting node after a change of time zone.
+fn normalized(state: &State, backlog: &[BacklogReport]) -> Vec<BacklogReport> {
+    let mut spellings: BTreeMap<String, SlaveId> = BTreeMap::new();
+    let mut backlog = backlog.to_vec();
+    for sent in &mut backlog {
+        sent.day = sent.day.min(state.calendar.oldest().back(1));
+
+        let slave = sent.report.slave.clone();
+        if is_name(&slave) && !state.slaves.contains_key(&slave) {
+            sent.report.slave = spellings.entry(canonical(&slave)).or_insert_with(|| known_as(state, &slave)).clone();
+        }
+    }
+    backlog
+}
+
+impl<'a> BatchCounter<'_, 'a> {
+    /// Sets the result of a new report for a final day. Returns the events that close surplus gaps and epochs.
+    fn count_as_late_usage(
+        &mut self,
+        sent: &'a BacklogReport,
+        counted: &mut CountedReport<'a>,
+    ) -> Result<Vec<Event>, ReportRefusal> {
+        let state = self.state;
+        let report = ReportRef::from(&sent.report);
+        let bytes = shape::sum(&report.rows).ok_or(ReportRefusal::Overflow)?;
+
+        // An empty report changes no figure, and refusing it would leave a gap in the sequence.
+        if bytes > 0 {
+            if sent.day < adjustment::first_day(state) {
+                return Err(ReportRefusal::TooOld);
+            }
+            if !forgotten::remembers(state, report.slave, &sent.report.epoch, sent.earliest_attempt(state.now)) {
+                return Err(ReportRefusal::Forgotten);
+            }
+        }
+
+        let found = state.slaves.find(counted.slot, report.slave);
+        if let Some(admission) = &mut self.admission {
+            admission.admit(found.slave.map(Arc::as_ref), &report, bytes)?;
+        }
+        let closed = self.mark_counted(found, &report);
+
+        counted.status = ReportStatus::Late(sent.day);
+        counted.bytes = bytes;
+        counted.pool = pool_of(state, sent);
+        if let Some(pool) = counted.pool.and_then(|uid| state.pools.histories.get(&uid)) {
+            counted.stack = pool.stack.clone();
+        }
+        counted.report.rows = report.rows;
+        shape::squash(&mut counted.report.rows, state.settings.squash_threshold);
+        Ok(closed)
+    }
+}
+
+/// Returns the pool that the slave was in on the report's day, or its current pool if that is not known.
+fn pool_of(state: &State, sent: &BacklogReport) -> Option<PoolUid> {
+    let existed = |uid: PoolUid| {
+        state.pools.names.contains_key(&uid) || state.pools.deleted_on.get(&uid).is_some_and(|day| *day >= sent.day)
+    };
+    if let Some(past) = placement::pool_on(state, &sent.report.slave, sent.day)
+        && past.is_none_or(existed)
+    {
+        return past;
+    }
+    placement::pool_of(state, &sent.report.slave, &sent.report.pool).map(|pool| pool.uid)
+}
+
+fn result_event(state: &State, actor: &Actor, sent: &BacklogReport, mut counted: CountedReport<'_>) -> Event {
+    let Report { slave, time, rows, .. } = &sent.report;
+    let is_final = time.is_some_and(|time| state.calendar.day_of(time).is_none());
+    if !is_final || counted.status == ReportStatus::Duplicate {
+        return Event::ReportCounted(ReportCounted::from(&counted));
+    }
+
+    // An account must not add to the statement of another's pool. The length of its names has not been checked either.
+    let is_foreign = counted.status == ReportStatus::Refused(ReportRefusal::NotYourSlave);
+    if is_foreign {
+        shape::shorten(&mut counted.report);
+    }
+
+    let hash = blake3(&[&codec::encode(RECORD_FORMAT, &(canonical(slave), time, rows))]);
+    Event::LateUsageReported(Box::new(LateUsageReported {
+        report: ReportCounted::from(&counted),
+        day: sent.day,
+        pool: if is_foreign { None } else { pool_of(state, sent) },
+        bytes: rows.iter().map(|row| row.bytes).fold(0, u64::saturating_add),
+        fingerprint: u64::from_be_bytes(std::array::from_fn(|at| hash[at])).max(1),
+        account: actor.user.clone(),
+    }))
+}
+
+pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) {
+    if matches!(event.report.status, ReportStatus::Late(_)) {
+        // A new slave joins its pool today, so that it does not inherit the pool's earlier warnings.
+        let today = state.calendar.today;
+        apply::update_slave(state, &CountedReport::from(&event.report), today, false);
+    }
+    late_usage::reported(state, event);
+}
+
+/// Returns the result in an event about a report of either kind.
+#[must_use]
+pub fn result_of(event: &Event) -> Option<&ReportCounted> {
+    if let Event::LateUsageReported(late) = event {
+        return Some(&late.report);
+    }
+    if let Event::ReportCounted(report) = event { Some(report) } else { None }
+}
