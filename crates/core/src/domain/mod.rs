@@ -199,5 +199,6 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     usage::day::closed(state, closed);
     accounting::adjustment::forget_old(state);
     accounting::late_usage::forget_old(state);
+    accounting::forgotten::forget_old(state);
     seat::day_closed(state, closed.day);
 }

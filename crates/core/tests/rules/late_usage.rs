@@ -131,6 +131,26 @@ fn a_forgotten_slave_gets_only_its_unsent_reports_counted() {
 }
 
 #[test]
+fn removing_a_slave_does_not_count_its_recent_reports_again() {
+    for (rules, expected) in [(RULES_9, LATE), (NEWEST_RULES, ReportStatus::Duplicate)] {
+        let mut world = World::licensed(100);
+        world.run(system(), Command::UpgradeRules { rules });
+        send(&mut world, "", 1);
+        pass_days(&mut world, 1);
+        forget(&mut world);
+        pass_days(&mut world, 2);
+        assert_eq!(totals(&world), (0, 0));
+
+        for (sequence, expected) in [(1, expected), (2, LATE)] {
+            let outcome = world.run(world.admin(), Command::ReportUsage { reports: [old(sequence, 1).report].into() });
+            assert_eq!(outcome.reports()[0].status, expected);
+        }
+        forget(&mut world);
+        assert_eq!(send(&mut world, "", 1), ReportStatus::Accepted, "new usage can reuse the numbers");
+    }
+}
+
+#[test]
 fn a_report_of_a_discarded_epoch_is_not_counted_again() {
     let mut world = after_holiday(NEWEST_RULES);
     for epoch in 0..MAX_OPEN_EPOCHS + MAX_CLOSED_EPOCHS {

@@ -1,6 +1,9 @@
 //! Remembers up to which time the cluster has discarded sequence numbers (since rules version 10). A report that was
 //! sent before that time may have been counted already, although it no longer looks like a duplicate.
 //!
+//! An ordinary report cannot be refused for that reason, so the numbers of a removed slave are kept until all of its days
+//! are final.
+//!
 //! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
 
 use serde::{Deserialize, Serialize};
@@ -8,10 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::domain::name::Map;
 use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::canonical;
-use crate::domain::slave::{MAX_CLOSED_EPOCHS, Slave};
+use crate::domain::slave::{Epochs, MAX_CLOSED_EPOCHS, Slave};
 use crate::domain::state::State;
-use crate::domain::time::Moment;
-use crate::domain::usage::sequence::epoch_hash;
+use crate::domain::time::{MAX_LATE_DAYS, Moment};
+use crate::domain::usage::report::ReportRef;
+use crate::domain::usage::sequence::{self, SequenceStatus, epoch_hash};
+
+/// Maximum number of removed slaves whose sequence numbers are kept.
+const MAX_REMOVED_SLAVES: usize = 10_000;
 
 /// The latest times at which discarded sequence numbers can have been counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +28,15 @@ pub(in crate::domain) struct Forgotten {
     /// The times by a short hash of the slave or epoch, which bounds their number. A collision can cause a refusal, but
     /// cannot count a report twice.
     by_hash: Map<u16, Moment>,
+    /// The recent removals, by the slave's canonical id and the time of its first report.
+    removed: Map<(String, Moment), Removed>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Removed {
+    /// The start of the day of the removal. The slave had no usage from then on.
+    used_before: Moment,
+    epochs: Epochs,
 }
 
 impl Forgotten {
@@ -53,6 +69,37 @@ pub(in crate::domain) fn start(state: &mut State) {
 
 pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
     note(state, slave_key(&slave.id), slave.last_report);
+
+    let removed = &mut state.accounting.forgotten.removed;
+    let has_open_days = slave.last_report >= state.calendar.starts[MAX_LATE_DAYS];
+    if state.rules.has_late_usage() && has_open_days && removed.len() < MAX_REMOVED_SLAVES {
+        let entry = Removed { used_before: state.calendar.starts[0], epochs: slave.epochs.clone() };
+        removed.insert((canonical(&slave.id), slave.first_report), entry);
+    }
+}
+
+/// Returns true if a report for a day that is not final was counted before its slave was removed. Later usage never
+/// matches, so a new machine can reuse the id and its sequence numbers.
+#[inline]
+pub(in crate::domain) fn was_counted(state: &State, report: &ReportRef<'_>, sequence: u64) -> bool {
+    let Some(time) = report.time else { return false };
+    if !(state.calendar.starts[MAX_LATE_DAYS]..state.calendar.starts[0]).contains(&time) {
+        return false;
+    }
+
+    let id = canonical(report.slave);
+    let mut removals = state.accounting.forgotten.removed.range((id.clone(), Moment(0))..=(id, Moment(u64::MAX)));
+    removals.any(|(_, removed)| {
+        time < removed.used_before
+            && sequence::status(&removed.epochs, &[], &report.epoch, sequence) == SequenceStatus::Counted
+    })
+}
+
+/// Discards the sequence numbers of removed slaves whose days have all become final.
+pub(in crate::domain) fn forget_old(state: &mut State) {
+    let final_before = state.calendar.starts[MAX_LATE_DAYS];
+    let removed = &mut state.accounting.forgotten.removed;
+    *removed = std::mem::take(removed).into_iter().filter(|(_, one)| one.used_before > final_before).collect();
 }
 
 /// Records the closed epoch that a slave discards, if any, when it closes another.

@@ -31,6 +31,7 @@ use shape::{check_shape, disallowed, shorten, sum};
 
 use super::account::scope;
 use super::account::user::Actor;
+use super::accounting::forgotten;
 use super::engine::record::{Decided, Outcome};
 use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
@@ -282,7 +283,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         };
 
         match status {
-            SequenceStatus::New => Ok(false),
+            SequenceStatus::New => Ok(forgotten::was_counted(self.state, report, sequence)),
             SequenceStatus::Counted => Ok(true),
             SequenceStatus::Refused(refusal) => Err(refusal),
         }
