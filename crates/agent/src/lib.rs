@@ -14,12 +14,13 @@
 
 mod agent;
 mod budget;
-mod clock;
 mod config;
 mod counter;
 mod error;
 mod files;
 mod http;
+#[doc(hidden)]
+pub mod machine;
 mod meter;
 mod program;
 mod scan;

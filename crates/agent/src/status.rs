@@ -5,9 +5,9 @@ use std::path::Path;
 use quartermaster_types::api::{QuotaState, Timestamp};
 
 use crate::budget::record::{GateState, Record};
-use crate::clock::now_ms;
 use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
+use crate::machine::now_ms;
 use crate::spool;
 use crate::spool::disk::Disk;
 use crate::spool::kept::Kept;

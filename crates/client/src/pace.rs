@@ -18,9 +18,17 @@ const SERVER_WAIT: (Duration, Duration) = (Duration::from_millis(100), Duration:
 #[derive(Debug, Clone, Default)]
 pub struct Pace {
     failures: u32,
+    random: Option<fn() -> u8>,
 }
 
 impl Pace {
+    /// Returns a pace that takes its jitter from `random`, which a simulation can control.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_random(random: fn() -> u8) -> Pace {
+        Pace { failures: 0, random: Some(random) }
+    }
+
     /// Returns the delay before the next report. After a success, this is the delay that the cluster requested, which
     /// spreads slaves over the reporting interval. After an error, the delay doubles each time up to 30 seconds, with
     /// random jitter.
@@ -38,6 +46,7 @@ impl Pace {
     pub fn failed(&mut self, asked: Option<Duration>) -> Duration {
         let pause = MIN_BACKOFF * 2_u32.saturating_pow(self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
+        let random = self.random.unwrap_or(random);
         jittered(pause.min(MAX_BACKOFF), random()).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
     }
 }

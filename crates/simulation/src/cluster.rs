@@ -15,13 +15,14 @@ use quartermaster_api::request::{Body, Head, Raw, Request};
 use quartermaster_api::response::Content;
 use quartermaster_api::{Context, DialectId, Limits};
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::time::Stamp;
+use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_replica::Replica;
-use quartermaster_replica::in_memory::InMemory;
+use quartermaster_replica::in_memory::{InMemory, Saved};
 use quartermaster_testkit::world::{self, DAY_MS, START, stamp, system};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -90,6 +91,26 @@ impl Cluster {
             self.replica.set_time(Stamp { after_outage: true, ..stamp(self.now_ms()) });
             self.replica.tick();
         }
+    }
+
+    /// Replaces the cluster with one that is restored from a backup, and starts it. Tokens remain valid.
+    pub fn restore(&self, backup: Saved) {
+        self.stop();
+        self.replica.revert(backup);
+
+        let state = self.state();
+        let restore = RestoreCluster {
+            from: state.cluster_id.clone(),
+            seq: state.heads.seq,
+            cluster_id: format!("restored-{}", self.now_ms()).into(),
+            node: 2 + state.ancestors.len() as u64,
+            end_tokens: false,
+            now: Moment(self.now_ms()),
+            ..world::restore()
+        };
+        let outcome = self.replica.submit(system(), None, Command::RestoreCluster(Box::new(restore))).outcome;
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        self.start();
     }
 
     pub fn state(&self) -> Arc<State> {

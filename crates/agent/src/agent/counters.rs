@@ -9,11 +9,11 @@ use tokio::sync::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Agent, with_lock};
-use crate::clock::{now_ms, uptime_ms};
 use crate::config::counter::CounterConfig;
 use crate::counter::endpoint::Endpoint;
 use crate::counter::{CounterStatus, STATUS_FILE};
 use crate::error::AgentError;
+use crate::machine::{now_ms, uptime_ms};
 use crate::spool::disk::Disk;
 
 #[derive(Debug)]

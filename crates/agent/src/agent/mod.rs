@@ -17,10 +17,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use crate::agent::counters::Counters;
 use crate::budget::Budget;
-use crate::clock::now_ms;
 use crate::config::AgentConfig;
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
+use crate::machine::{blocking, now_ms, random};
 use crate::meter::sending::{Batch, ResponseOutcome, fresh_name};
 use crate::meter::{MeasureResult, Meter};
 use crate::send::{Connection, login};
@@ -114,18 +114,21 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let work = async {
             self.measure().await?;
             tokio::select! {
+                biased;
                 ended = self.measure_loop() => ended,
                 ended = self.report_loop() => ended,
             }
         };
+        // A fixed order of polling lets a simulation be replayed.
         tokio::select! {
+            biased;
+            () = stop => {}
             ended = work, if self.measures => return ended,
             ended = self.scrape_loop() => return ended,
             ended = Box::pin(self.quota_loop()), if self.measures => return ended,
             ended = Box::pin(self.check_in_loop()), if self.checks_in() => return ended,
             () = Box::pin(self.serve_probes(listener)) => {}
             () = watch::run(&self.sources, &self.disk, &self.connection) => {}
-            () = stop => {}
         }
         let last_round = async {
             self.scrape_all().await?;
@@ -220,7 +223,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     }
 
     async fn report_loop(&self) -> Result<(), AgentError> {
-        let mut pace = Pace::default();
+        let mut pace = Pace::with_random(|| random().as_bytes()[0]);
         let mut last_error = String::new();
         let mut next_heartbeat = Instant::now();
         self.connection.lock().await.client().map_err(AgentError::Client)?;
@@ -277,6 +280,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Sleeps, unless a gate needs an early report.
     async fn pause(&self, wait: Duration) {
         tokio::select! {
+            biased;
             () = sleep(wait) => {}
             () = self.report_now.notified() => {}
         }
@@ -330,7 +334,7 @@ async fn with_lock<S: Send + 'static, T: Send + 'static>(
     let shared = Arc::clone(shared);
     // The meter's in-memory state is updated last, so it is still consistent after a panic.
     let work = move || work(&mut shared.lock().unwrap_or_else(PoisonError::into_inner));
-    tokio::task::spawn_blocking(work).await.map_err(AgentError::new)
+    blocking(work).await.map_err(AgentError::new)
 }
 
 fn log_failure(last_error: &mut String, error: &ClientError) {

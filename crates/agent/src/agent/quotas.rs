@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{Agent, with_lock};
 use crate::budget::record::Entries;
 use crate::budget::{command, is_unsupported};
-use crate::clock::now_ms;
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
+use crate::machine::now_ms;
 
 /// Minimum interval between checks for an agent without a gate, which checks after it has reported
 /// unless it has counters.
@@ -40,6 +40,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             }
         };
         tokio::select! {
+            biased;
             ended = self.check_loop(gate) => ended,
             ended = self.file_loop() => ended,
             ended = self.command_loop(gate), if !gate.command.is_empty() => ended,

@@ -8,9 +8,9 @@ use reqwest::header::DATE;
 use tokio::time::timeout;
 
 use super::scrape::Scrape;
-use crate::clock::{now_ms, uptime_ms};
 use crate::config::counter::CounterConfig;
 use crate::http::{self, Clients};
+use crate::machine::{blocking, now_ms, simulated, uptime_ms};
 use crate::send::login::Login;
 use crate::spool::disk::Disk;
 
@@ -53,11 +53,15 @@ impl Endpoint {
         let (body, scraped_ms, uptime_ms) = fetched.map_err(|_cause| format!("timed out after {TIMEOUT:?}"))??;
         let settings = self.config.settings.clone();
         let parse = move || Scrape::parse(&String::from_utf8_lossy(&body), &settings, scraped_ms, uptime_ms);
-        tokio::task::spawn_blocking(parse).await.map_err(|error| error.to_string())?
+        blocking(parse).await.map_err(|error| error.to_string())?
     }
 
     /// Returns the response's body, with the server's time and this machine's uptime when it arrived.
     async fn fetch(&mut self) -> Result<(Vec<u8>, i64, Option<i64>), String> {
+        if let Some(metrics) = simulated(|machine| machine.metrics()) {
+            return Ok((metrics.into_bytes(), now_ms().cast_signed(), uptime_ms()));
+        }
+
         let response = self.http.open(&self.config.url, "text/plain;version=0.0.4").await.map_err(|failed| {
             if failed.status == Some(StatusCode::UNAUTHORIZED)
                 && let Some(login) = self.login.as_mut().filter(|login| login.has_files())

@@ -7,13 +7,14 @@
 use std::fs::Metadata;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
-use std::time::UNIX_EPOCH;
+use std::time::Duration;
 
 use quartermaster_core::codec::sha256::sha256;
 use serde::{Deserialize, Serialize};
 
 use crate::files::holes;
 use crate::files::watched::File;
+use crate::machine::{FileTimes, file_times};
 
 /// Length of the fingerprint of a file's beginning, in bytes: enough for a few log lines with timestamps.
 pub(crate) const HEAD_BYTES: u64 = 1_024;
@@ -85,17 +86,14 @@ impl FileId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) size: u64,
-    modified: (i64, i64),
-    changed: (i64, i64),
+    modified: Duration,
+    changed: Duration,
 }
 
 impl Stamp {
     pub(crate) fn from_metadata(about: &Metadata) -> Stamp {
-        Stamp {
-            size: about.len(),
-            modified: (about.mtime(), about.mtime_nsec()),
-            changed: (about.ctime(), about.ctime_nsec()),
-        }
+        let FileTimes { modified, changed, .. } = file_times(about);
+        Stamp { size: about.len(), modified, changed }
     }
 
     pub(crate) fn is_written_after(&self, other: &Stamp) -> bool {
@@ -322,14 +320,14 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
 /// timestamps.
 pub(crate) fn is_restored(about: &Metadata) -> bool {
     /// A file that is written has both times at once; renaming it right afterwards is no sign of a copy.
-    const APART_S: i64 = 60;
-    let created = i64::try_from(creation_time(about) / 1_000_000_000).unwrap_or(0);
-    about.mtime() + 1 < created || about.mtime() + APART_S < about.ctime()
+    const APART_S: u64 = 60;
+    let times = file_times(about);
+    let modified = times.modified.as_secs();
+    modified + 1 < times.created.unwrap_or_default().as_secs() || modified + APART_S < times.changed.as_secs()
 }
 
 fn creation_time(about: &Metadata) -> u64 {
-    let since = about.created().ok().and_then(|made| made.duration_since(UNIX_EPOCH).ok());
-    since.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+    file_times(about).created.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]

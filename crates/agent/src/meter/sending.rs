@@ -12,6 +12,7 @@ use quartermaster_client::{ClientError, Delivery, LeftClusters, Report, ReportRe
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 
 use crate::error::AgentError;
+use crate::machine::random;
 use crate::meter::Meter;
 use crate::scan::result::row;
 use crate::spool::state::{AgentState, SealedReport, Step, total};
@@ -279,7 +280,7 @@ fn next_epoch(slave: &AgentState) -> String {
 
 /// Returns a new unique name for an epoch or a slave.
 pub(crate) fn fresh_name() -> String {
-    uuid::Uuid::new_v4().to_string().to_uppercase()
+    random().to_string().to_uppercase()
 }
 
 /// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier

@@ -7,6 +7,7 @@ use std::fs::Metadata;
 use std::time::Duration;
 
 use crate::files::file::{FileId, Stamp};
+use crate::machine::{file_times, now_ms};
 
 /// A file that has not been written to for this long is considered complete.
 const COMPLETE_AFTER: Duration = Duration::from_secs(10);
@@ -47,7 +48,7 @@ impl Observations {
     pub(crate) fn is_settled(&self, id: FileId, about: &Metadata) -> bool {
         let stamp = Stamp::from_metadata(about);
         let same = self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.since < self.round);
-        same || about.modified().is_ok_and(|at| at.elapsed().is_ok_and(|since| since > COMPLETE_AFTER))
+        same || Duration::from_millis(now_ms()).saturating_sub(file_times(about).modified) > COMPLETE_AFTER
     }
 
     pub(crate) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {

@@ -13,7 +13,7 @@ use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters
 use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
-use crate::clock::now_ms;
+use crate::machine::now_ms;
 use crate::send::login::{Login, is_refused};
 use crate::spool::disk::Disk;
 

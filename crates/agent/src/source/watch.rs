@@ -11,9 +11,9 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::{Checked, MAX_CONCURRENT_READS, Method, Reader};
-use crate::clock::now_ms;
 use crate::error::AgentError;
 use crate::http::{Failed, hash};
+use crate::machine::now_ms;
 use crate::send::login::Login;
 use crate::send::{Connection, send};
 use crate::spool::disk::Disk;

@@ -31,6 +31,10 @@ pub struct InMemory {
     pub(crate) queue_watch: QueueWatch,
 }
 
+/// A copy of all data of an [`InMemory`] replica, including its clock.
+pub struct Saved(Inner);
+
+#[derive(Clone)]
 struct Inner {
     ledger: Ledger,
     usage: UsageHistory,
@@ -131,6 +135,16 @@ impl InMemory {
             Ok(())
         });
         inner.checkpoints.insert(seq, chunks);
+    }
+
+    /// Returns a copy for [`InMemory::revert`].
+    pub fn save(&self) -> Saved {
+        Saved(self.lock().clone())
+    }
+
+    /// Discards everything that has happened since the copy was made.
+    pub fn revert(&self, saved: Saved) {
+        *self.lock() = saved.0;
     }
 
     /// Drops the bulk records up to a position, as a node does with old days.
