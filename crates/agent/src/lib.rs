@@ -9,13 +9,14 @@
 //! The agent also scrapes Prometheus counters of bytes (`counter`), tells log pipelines which pools have used up their
 //! quota (`budget`), and reads other license servers (`source`) to report their licenses and usage.
 //!
-//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `scan`, `send`, `http`,
-//! `program`, `source`, `counter`, `meter`, `budget`, `agent`.
+//! Each module may only import the modules listed before it: `files`, `spool`, `config`, `dating`, `scan`, `send`,
+//! `http`, `program`, `source`, `counter`, `meter`, `budget`, `agent`.
 
 mod agent;
 mod budget;
 mod config;
 mod counter;
+mod dating;
 mod error;
 mod files;
 mod http;

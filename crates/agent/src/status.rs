@@ -8,6 +8,7 @@ use crate::budget::record::{GateState, Record};
 use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
 use crate::machine::now_ms;
+use crate::meter::backlog::Backlog;
 use crate::spool;
 use crate::spool::disk::Disk;
 use crate::spool::kept::Kept;
@@ -16,7 +17,7 @@ use crate::spool::state::total;
 /// A summary of an agent's state directory.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct AgentStatus {
-    /// The slave's GUID.
+    /// The slave's id.
     pub slave: String,
     /// The slave's current epoch.
     pub epoch: String,
@@ -30,8 +31,10 @@ pub struct AgentStatus {
     pub pending_bytes: u64,
     /// Bytes that the cluster has counted since the spool was created.
     pub counted_bytes: u64,
-    /// Bytes that the cluster will never count.
+    /// Bytes of reports that the cluster has refused for good.
     pub set_aside_bytes: u64,
+    /// Bytes that predate their watch, and were not counted because their days were final.
+    pub left_out_bytes: u64,
     /// Counted reports that are kept, because no backup of the cluster covers them yet.
     pub kept_reports: usize,
     /// The bytes in these reports.
@@ -101,6 +104,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         until: (entry.state != GateState::Open).then_some(record.day_ends),
     });
     let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
+    let left_out_bytes = Backlog::open(disk.clone()).left_out_bytes();
     let (kept_reports, kept_bytes) = Kept::open(disk, 0, 0).totals();
     Ok(AgentStatus {
         pools: pools.collect(),
@@ -116,7 +120,8 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         pending_reports: state.slaves().map(|(_, slave)| slave.sealed.len() + usize::from(slave.open.is_some())).sum(),
         pending_bytes: state.pending_bytes(),
         counted_bytes: total(state.slaves().map(|(_, slave)| slave.counted_bytes)),
-        set_aside_bytes: total(state.slaves().map(|(_, slave)| slave.set_aside_bytes)),
+        set_aside_bytes: total(state.slaves().map(|(_, slave)| slave.set_aside_bytes)).saturating_sub(left_out_bytes),
+        left_out_bytes,
         slave: state.slave,
         epoch: state.epoch,
     })

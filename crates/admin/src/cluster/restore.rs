@@ -180,7 +180,7 @@ impl Restore {
 pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
     if days_old >= MAX_LATE_DAYS as u64 {
         context.out.say(&format!(
-            "warning: the data is {days_old} days old. Agents resend usage only for today and the previous \
+            "warning: the data is {days_old} days old. Agents may resend only the usage of today and the previous \
              {MAX_LATE_DAYS} days; older usage that is missing from the data is lost"
         ));
     }

@@ -1,7 +1,9 @@
 //! The agent's main loops, for measuring, reporting and checking quotas. Each can also be run for a single iteration.
 
+mod backlog;
 mod check_in;
 mod counters;
+mod identity;
 mod probes;
 mod quotas;
 
@@ -21,20 +23,19 @@ use crate::config::AgentConfig;
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
 use crate::machine::{blocking, now_ms, random};
-use crate::meter::sending::{Batch, ResponseOutcome, fresh_name};
+use crate::meter::sending::{Batch, ResponseOutcome};
 use crate::meter::{MeasureResult, Meter};
-use crate::send::{Connection, login};
+use crate::send::{Connection, Reports, login};
 use crate::source::{Reader, watch};
-use crate::spool::Spool;
 use crate::spool::disk::Disk;
 
 /// Time that a stopping agent spends delivering its last reports. Undelivered reports stay in the spool.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks for a new credential while the cluster rejects the current one.
 const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Maximum number of immediate retries with `once`. Reports that are too old are resent without their time, and
-/// reports whose sequence numbers were taken are resent in a new epoch.
-const MAX_ONCE_RETRIES: u32 = 2;
+/// Maximum number of immediate retries with `once`. A report can be resent as late usage, without its time, and in a
+/// new epoch.
+const MAX_ONCE_RETRIES: u32 = 3;
 
 /// An agent with its state directory open.
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let directory = config.state_dir.display();
         std::fs::create_dir_all(&config.state_dir)
             .map_err(|error| AgentError::new(format!("cannot create {directory}: {error}")))?;
-        let spool = Spool::open(Disk::new(&config.state_dir), config.slave.as_deref(), fresh_name)?;
+        let (spool, id) = identity::open_spool(&config)?;
         let state = spool.state();
         tracing::info!(
             slave = state.slave,
@@ -78,7 +79,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             state_dir = %directory,
             "agent started"
         );
-        let identity = check_in::identity(&config, &state.slave);
+        let identity = check_in::identity(&config, &id);
         let disk = spool.disk().clone();
         let measures = !config.watches.is_empty() || !config.counters.is_empty();
         let sources = Reader::all(config.sources)?;
@@ -111,6 +112,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Also fails if the port for probes cannot be opened.
     pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
         let listener = probes::listen(self.metrics_listen).await?;
+        self.ask_for_zone().await?;
         let work = async {
             self.measure().await?;
             tokio::select! {
@@ -152,6 +154,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Fails if the cluster did not count every report, a counter or a source was not read, the gate was not
     /// updated, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
+        self.ask_for_zone().await?;
         let scraped = match self.scrape_all().await? {
             0 => Ok(()),
             failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
@@ -188,9 +191,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         self.with_meter(|meter| meter.seal(now_ms(), true)).await?;
         let mut retries = 0;
         loop {
-            let mut batch = self.with_meter(Meter::begin_sending).await?;
+            let mut batch = self.pending_batch().await?.map_err(AgentError::Client)?;
             if batch.reports.is_empty() {
-                batch = self.with_meter(|meter| Ok(meter.begin_resending())).await?;
+                batch = self.resent_batch().await?.map_err(AgentError::Client)?;
             }
             if batch.reports.is_empty() {
                 let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
@@ -239,12 +242,17 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 meter.seal(now_ms(), false).and_then(|()| meter.seal_teams(now_ms(), heartbeat))
             })
             .await?;
-            let batch = self.with_meter(Meter::begin_sending).await?;
-            if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? {
-                self.pause(pace.failed(None)).await;
-                continue;
-            }
-            let wait = match self.send(batch).await? {
+            let sent = match self.pending_batch().await? {
+                Ok(batch)
+                    if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? =>
+                {
+                    self.pause(pace.failed(None)).await;
+                    continue;
+                }
+                Ok(batch) => self.send(batch).await?,
+                Err(error) => Err(error),
+            };
+            let wait = match sent {
                 Ok((response, outcome)) => {
                     log_recovery(&mut last_error);
                     let left = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
@@ -290,8 +298,12 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     async fn resend_for(&self, wait: Duration) -> Result<Duration, AgentError> {
         let until = Instant::now() + wait;
         loop {
-            let batch = self.with_meter(|meter| Ok(meter.begin_resending())).await?;
-            let is_last = batch.reports.is_empty() || !matches!(self.send(batch).await?, Ok((_, ResponseOutcome::All)));
+            let is_last = match self.resent_batch().await? {
+                Ok(batch) => {
+                    batch.reports.is_empty() || !matches!(self.send(batch).await?, Ok((_, ResponseOutcome::All)))
+                }
+                Err(_) => true,
+            };
             let left = until.saturating_duration_since(Instant::now());
             if is_last || left.is_zero() {
                 return Ok(left);
@@ -301,7 +313,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Sends reports, and processes the response.
     async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, ResponseOutcome), ClientError>, AgentError> {
-        let sent = self.connection.lock().await.report(&batch.reports, &batch.left).await;
+        let reports =
+            if batch.backlog.is_empty() { Reports::Ordinary(&batch.reports) } else { Reports::Backlog(&batch.backlog) };
+        let sent = self.connection.lock().await.report(reports, &batch.left).await;
         match sent {
             Ok(delivery) => {
                 let handle =

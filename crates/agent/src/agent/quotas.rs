@@ -15,6 +15,7 @@ use crate::budget::{command, is_unsupported};
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
 use crate::machine::now_ms;
+use crate::meter::Meter;
 
 /// Minimum interval between checks for an agent without a gate, which checks after it has reported
 /// unless it has counters.
@@ -78,8 +79,12 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let pending = self.with_meter(|meter| Ok(meter.pending_by_slave())).await?;
         let mut response = self.headroom(pending.clone(), Vec::new()).await?;
         if let Ok(headroom) = response.clone() {
-            let is_tracked = headroom.tracks_agents;
-            with_lock(&self.meter, move |meter| meter.is_tracked = is_tracked).await?;
+            let learn = move |meter: &mut Meter| {
+                meter.is_tracked = headroom.tracks_agents;
+                meter.backlog.learn_zone(&headroom);
+                headroom
+            };
+            let headroom = with_lock(&self.meter, learn).await?;
 
             let unconfirmed = with_lock(&self.budget, move |budget| budget.unconfirmed(&headroom)).await?;
             if !unconfirmed.is_empty() {

@@ -112,7 +112,7 @@ pub(crate) struct Record {
 impl Record {
     /// Reads the record. If it is missing or damaged, all gates are open until the cluster responds.
     pub(crate) fn read(disk: &Disk) -> Record {
-        disk.read(NAME).ok().flatten().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+        disk.read_json(NAME).unwrap_or_default()
     }
 
     /// Returns the pools' usage, unless it belongs to a day that has ended.

@@ -54,8 +54,8 @@ const LOG: &str = "info";
 #[serde(default, deny_unknown_fields)]
 #[command(next_help_heading = "Agent settings")]
 pub struct AgentSettings {
-    /// Slave GUID [default: generated once and kept in the state directory]
-    #[arg(long, value_name = "GUID")]
+    /// Slave id [default: the host name at the first start, kept in the state directory]
+    #[arg(long, value_name = "ID")]
     pub slave: Option<String>,
     /// Directory for the agent's state, including usage that has not been reported yet
     #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
@@ -75,7 +75,8 @@ pub struct AgentSettings {
     /// Maximum size of unacknowledged reports, in bytes; measuring pauses at this limit [default: 67108864]
     #[arg(long, value_name = "BYTES")]
     pub spool_bytes: Option<u64>,
-    /// How to treat content that files already have when their watch starts [default: count]
+    /// How to treat content that files already have when their watch starts [default: count it on its own days,
+    /// unless they are final]
     #[arg(long, value_name = "COUNT|SKIP|RECENT", value_enum, hide_possible_values = true)]
     pub existing: Option<Existing>,
     /// Address for /livez, /readyz and /metrics, without TLS or credentials [default: none]
@@ -158,11 +159,10 @@ pub enum WatchFormat {
 }
 
 /// How to treat bytes that were in a file before its watch started.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Existing {
-    /// Count the existing content.
-    #[default]
+    /// Count all existing content, toward the current day if necessary.
     Count,
     /// Skip the existing content.
     Skip,
@@ -184,14 +184,14 @@ pub struct Watch {
     /// Patterns of excluded files; the flag says whether the whole path is compared.
     exclude: Vec<(Glob, bool)>,
     pub(crate) count_compressed: bool,
-    pub(crate) existing: Existing,
+    pub(crate) existing: Option<Existing>,
     format: Option<WatchFormat>,
 }
 
 /// An agent's complete configuration, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentConfig {
-    /// The slave's GUID; `None` to generate one.
+    /// The slave's id; `None` for the default.
     pub slave: Option<String>,
     /// Directory for the agent's state.
     pub state_dir: PathBuf,
@@ -306,7 +306,7 @@ impl AgentSettings {
         }
         let host = self.host.unwrap_or_else(hostname);
         let label = Label { host, index: self.index.unwrap_or_default(), ..Label::default() };
-        let existing = self.existing.unwrap_or_default();
+        let existing = self.existing;
         let watches = self.watch.into_iter().map(|watch| Watch::decide(watch, &label, existing));
         let watches = watches.collect::<Result<_, _>>()?;
         let gate = self.gate.map(GateSettings::decide).transpose();
@@ -331,7 +331,7 @@ impl AgentSettings {
 }
 
 impl Watch {
-    fn decide(mut watch: WatchSettings, under: &Label, existing: Existing) -> Result<Watch, AgentError> {
+    fn decide(mut watch: WatchSettings, under: &Label, existing: Option<Existing>) -> Result<Watch, AgentError> {
         watch.path = paths::resolve_parents(&watch.path)
             .map_err(|why| AgentError::config(format!("watch {}: {why}", watch.path)))?;
         let refused = |why: String| AgentError::config(format!("watch {}: {why}", watch.path));
@@ -343,7 +343,7 @@ impl Watch {
                 "sourcetype, host and index are read from the log itself; remove these settings".to_owned(),
             ));
         }
-        if watch.format.is_none() && watch.existing.unwrap_or(existing) == Existing::Recent {
+        if watch.format.is_none() && watch.existing.or(existing) == Some(Existing::Recent) {
             return Err(refused(
                 "existing = \"recent\" is only supported for license usage logs: use count or skip".to_owned(),
             ));
@@ -376,7 +376,7 @@ impl Watch {
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,
             count_compressed: watch.count_compressed.unwrap_or(names_compressed),
-            existing: watch.existing.unwrap_or(existing),
+            existing: watch.existing.or(existing),
             format: watch.format,
             name: watch.path,
         })
@@ -459,8 +459,8 @@ mod tests {
         }
         assert!(app.covers(Path::new("/var/log/app/x/a.log")) && !app.covers(Path::new("/var/log/app/a.log.gz")));
         assert!(srv.covers(Path::new("/srv/a.log")) && !srv.covers(Path::new("/srv/a/debug.log")));
-        assert!(!srv.covers(Path::new("/srv/tmp/a.log")) && srv.existing == Existing::Count);
-        assert_eq!(app.existing, Existing::Skip);
+        assert!(!srv.covers(Path::new("/srv/tmp/a.log")) && srv.existing == Some(Existing::Count));
+        assert_eq!(app.existing, Some(Existing::Skip));
         assert_eq!(srv.label(Path::new("/srv/a.log")).host, "other");
     }
 

@@ -4,7 +4,7 @@
 //! its value fell, or it is new in a known process. Its absence from a response is no such evidence.
 
 use super::scrape::{Scrape, Series};
-use crate::scan::SLOT_MS;
+use crate::dating::SLOT_MS;
 use crate::spool::counters::{CounterChange, CounterState, Known, Previous, Process, SeriesId, Value};
 
 /// The largest value that is taken as a number of bytes (1 EiB).

@@ -8,7 +8,6 @@ pub(crate) mod endpoint;
 pub mod exposition;
 pub(crate) mod increase;
 pub(crate) mod scrape;
-pub(crate) mod spread;
 
 use quartermaster_types::api::Timestamp;
 use serde::{Deserialize, Serialize};

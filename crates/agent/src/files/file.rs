@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::holes;
 use crate::files::watched::File;
-use crate::machine::{FileTimes, file_times};
+use crate::machine::{FileTimes, file_times, millis};
 
 /// Length of the fingerprint of a file's beginning, in bytes: enough for a few log lines with timestamps.
 pub(crate) const HEAD_BYTES: u64 = 1_024;
@@ -86,14 +86,23 @@ impl FileId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) size: u64,
+    created: Option<Duration>,
     modified: Duration,
     changed: Duration,
 }
 
 impl Stamp {
     pub(crate) fn from_metadata(about: &Metadata) -> Stamp {
-        let FileTimes { modified, changed, .. } = file_times(about);
-        Stamp { size: about.len(), modified, changed }
+        let FileTimes { created, modified, changed } = file_times(about);
+        Stamp { size: about.len(), created, modified, changed }
+    }
+
+    pub(crate) fn created_ms(&self) -> Option<u64> {
+        self.created.map(millis)
+    }
+
+    pub(crate) fn modified_ms(&self) -> u64 {
+        millis(self.modified)
     }
 
     pub(crate) fn is_written_after(&self, other: &Stamp) -> bool {

@@ -7,19 +7,18 @@ use crate::config::counter::CounterConfig;
 use crate::counter::NO_SERIES;
 use crate::counter::increase::{Continuity, increase};
 use crate::counter::scrape::{Scrape, Series};
-use crate::counter::spread::periods;
+use crate::dating::Usage;
 use crate::error::AgentError;
 use crate::meter::Meter;
 use crate::meter::teams::MAX_TEAMS;
 use crate::spool::counters::{CounterChange, CounterState, Previous};
-use crate::spool::state::{Label, SealedReport, Step, total};
+use crate::spool::origin::Origin;
+use crate::spool::state::{Label, Step, total};
 
 /// The team that gets the usage of any teams beyond [`MAX_TEAMS`] in one scrape.
 const OTHER_TEAM: &str = "(other)";
 /// The number of slaves at which counting pauses. Only slaves with pending reports can pile up like this.
 const MAX_WAITING_SLAVES: usize = 50_000;
-/// The age from which a report cannot belong to the current day, whatever the agent's clock says.
-const MAX_REDATED_AGE_MS: u64 = 86_400_000;
 
 /// Bytes by slave and label. `None` is the agent's own slave.
 type Rows = BTreeMap<Option<String>, BTreeMap<Label, u64>>;
@@ -81,7 +80,7 @@ impl Meter {
         let has_overflow = self.combine_surplus_teams(counter, &mut rows);
 
         let mut steps = Vec::from_iter(increase.change.map(|change| Step::Scraped(counter.key.clone(), change)));
-        steps.extend(self.spread_rows(&rows, increase.since_ms.max(counted_ms), now_ms));
+        steps.extend(self.report_usage(&usage(&rows, increase.since_ms.max(counted_ms), now_ms), now_ms));
         let committed = self.spool.commit(steps);
         self.make_room();
         if let Err(error) = committed {
@@ -124,13 +123,6 @@ impl Meter {
             .or_else(|error| self.give_up_or_wait(&error))
     }
 
-    /// Returns true if a report has only a counter's bytes from an earlier day, which must not spend today's budget.
-    pub(super) fn is_old_counter_report(&self, report: &SealedReport, now_ms: u64) -> bool {
-        now_ms.saturating_sub(report.at_ms) > MAX_REDATED_AGE_MS
-            && !report.rows.is_empty()
-            && report.rows.iter().all(|(label, _)| self.metrics.contains(&label.source))
-    }
-
     /// Moves the smallest new teams to [`OTHER_TEAM`] if more than [`MAX_TEAMS`] have grown. Returns true in that case.
     fn combine_surplus_teams(&self, counter: &CounterConfig, rows: &mut Rows) -> bool {
         let surplus = rows.keys().flatten().count().saturating_sub(MAX_TEAMS);
@@ -149,30 +141,23 @@ impl Meter {
         }
         true
     }
+}
 
-    /// Returns the steps that report rows, spread over the time since `since_ms`.
-    fn spread_rows(&self, rows: &Rows, since_ms: u64, now_ms: u64) -> Vec<Step> {
-        let periods = periods(since_ms, now_ms, rows.values().map(BTreeMap::len).sum());
-        let mut steps = Vec::new();
-        for (owner, rows) in rows {
-            let owner = owner.as_ref();
-            steps.extend(owner.into_iter().flat_map(|slave| self.enroll(slave, now_ms)));
-
-            let shares = periods.iter().filter_map(|period| {
-                let shares = rows.iter().map(|(label, bytes)| (label.clone(), period.share(*bytes)));
-                let shares: BTreeMap<Label, u64> = shares.filter(|(_, bytes)| *bytes > 0).collect();
-                (!shares.is_empty()).then_some((period.at_ms, shares))
+fn usage(rows: &Rows, from_ms: u64, to_ms: u64) -> Vec<Usage> {
+    let mut all = Vec::new();
+    for (owner, rows) in rows {
+        for (label, &bytes) in rows {
+            all.push(Usage {
+                owner: owner.clone(),
+                origin: Origin::Watched,
+                label: label.clone(),
+                bytes,
+                from_ms,
+                to_ms,
             });
-            let mut open = self.state().of(owner).and_then(|slave| slave.open.as_ref());
-            for (number, (at_ms, shares)) in shares.enumerate() {
-                if number > 0 {
-                    steps.push(Step::Sealed { at_ms }.of(owner));
-                }
-                steps.extend(self.report_rows(open.take(), shares, at_ms).into_iter().map(|step| step.of(owner)));
-            }
         }
-        steps
     }
+    all
 }
 
 fn rows(counter: &CounterConfig, grown: &[(&Series, u64)]) -> Rows {

@@ -1,6 +1,7 @@
 //! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
 //! reports.
 
+pub(crate) mod backlog;
 pub(crate) mod counters;
 pub(crate) mod resending;
 pub(crate) mod sending;
@@ -10,20 +11,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use crate::config::Watch;
+use crate::dating::{Divider, SLOT_MS, Usage};
 use crate::error::AgentError;
+use crate::meter::backlog::Backlog;
 use crate::meter::resending::Resending;
 use crate::meter::sending::MAX_REQUEST_BYTES;
+use crate::scan::history::ScanHistory;
 use crate::scan::result::weight;
 use crate::scan::tailer::Tailer;
 use crate::scan::usage_log::UsageLogs;
-use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS, SLOT_MS};
+use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS};
 use crate::spool::Spool;
 use crate::spool::kept::Kept;
 use crate::spool::known_cluster::KnownCluster;
+use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, Label, OpenReport, Step};
 
 /// Maximum size of the rows in one write to the spool, in bytes.
 const MAX_ROUND_BYTES: u64 = 32 << 20;
+
+/// The time of a report, and its bytes by label.
+type DatedRows = (u64, BTreeMap<Label, u64>);
 
 /// The result of measuring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,8 +55,7 @@ pub(crate) struct Meter {
     /// True once a cluster has identified itself to this process.
     pub(crate) has_answer: bool,
     pub(crate) resending: Option<Resending>,
-    /// Reports that are sent without their time, so that they count for the current day.
-    pub(crate) redated_reports: BTreeSet<(String, String, u64)>,
+    pub(crate) backlog: Backlog,
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
@@ -74,12 +81,12 @@ impl Meter {
             cluster,
             has_answer: false,
             resending: None,
-            spool,
+            backlog: Backlog::open(spool.disk().clone()),
             is_slave: !files.is_empty(),
-            tailer: Tailer::new(files, logs.clone()),
+            tailer: Tailer::new(files, logs.clone(), ScanHistory::open(&spool)),
+            spool,
             pool,
             spool_bytes,
-            redated_reports: BTreeSet::new(),
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
             scrapes: BTreeMap::new(),
@@ -117,14 +124,16 @@ impl Meter {
         }
         let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         let mut steps = round.steps;
-        steps.extend(self.report_rows(self.state().open.as_ref(), round.rows, now_ms));
+        steps.extend(self.report_usage(&round.usage, now_ms));
         let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
         let committed = self.spool.commit(steps);
         self.make_room();
         match committed {
-            Ok(()) if round.more || logs.more => Ok(MeasureResult::More),
-            Ok(()) => Ok(MeasureResult::All),
+            Ok(()) => {
+                self.tailer.history.end_scan(self.spool.state(), !round.more, now_ms);
+                Ok(if round.more || logs.more { MeasureResult::More } else { MeasureResult::All })
+            }
             Err(error) => {
                 self.tailer.forget_observations();
                 self.give_up_or_wait(&error)?;
@@ -150,13 +159,47 @@ impl Meter {
         Ok(())
     }
 
-    /// Returns the steps that add rows to a slave's open report, and that start the next report when it becomes too
-    /// large or too old.
-    fn report_rows(&self, open: Option<&OpenReport>, rows: BTreeMap<Label, u64>, now_ms: u64) -> Vec<Step> {
+    /// Returns the steps that date usage, and add it to the reports of its slaves.
+    fn report_usage(&self, all: &[Usage], now_ms: u64) -> Vec<Step> {
+        let divider = Divider::new(self.backlog.zone(), all, |label| weight(label, u64::MAX), now_ms);
+        let mut slaves: BTreeMap<Option<&String>, BTreeMap<(Origin, u64), DatedRows>> = BTreeMap::new();
+        for usage in all {
+            let reports = slaves.entry(usage.owner.as_ref()).or_default();
+            for (at_ms, bytes) in divider.shares(usage) {
+                let (_, rows) = reports.entry((usage.origin, at_ms / SLOT_MS)).or_insert((at_ms, BTreeMap::new()));
+                let sum = rows.entry(usage.label.clone()).or_default();
+                *sum = sum.saturating_add(bytes);
+            }
+        }
+
         let mut steps = Vec::new();
-        let seal = Step::Sealed { at_ms: now_ms };
+        for (owner, reports) in slaves {
+            steps.extend(owner.into_iter().flat_map(|slave| self.enroll(slave, now_ms)));
+            let mut open = self.state().of(owner).and_then(|slave| slave.open.as_ref());
+            let mut reports = reports.into_iter().peekable();
+            while let Some(((origin, _), (at_ms, rows))) = reports.next() {
+                steps.extend(self.report_rows(open.take(), origin, rows, at_ms).into_iter().map(|step| step.of(owner)));
+                if reports.peek().is_some() || origin != Origin::Watched {
+                    steps.push(Step::Sealed { at_ms }.of(owner));
+                }
+            }
+        }
+        steps
+    }
+
+    /// Returns the steps that add rows to a slave's open report. They start the next report if that one becomes too large,
+    /// or has another time or origin.
+    fn report_rows(
+        &self,
+        open: Option<&OpenReport>,
+        origin: Origin,
+        rows: BTreeMap<Label, u64>,
+        at_ms: u64,
+    ) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let seal = Step::Sealed { at_ms };
         let (mut size, mut count) = match open {
-            Some(open) if !rows.is_empty() && open.at_ms / SLOT_MS != now_ms / SLOT_MS => {
+            Some(open) if origin != Origin::Watched || open.at_ms / SLOT_MS != at_ms / SLOT_MS => {
                 steps.push(seal.clone());
                 (0, 0)
             }
@@ -168,7 +211,11 @@ impl Meter {
         for (label, bytes) in rows {
             let weight = weight(&label, u64::MAX);
             if size + weight > MAX_REPORT_BYTES.min(self.request_bytes) || count == MAX_REPORT_ROWS {
-                steps.push(Step::Measured { at_ms: now_ms, rows: std::mem::take(&mut chunk), weight: chunk_weight });
+                steps.push(Step::Measured {
+                    at_ms,
+                    rows: origin.mark(std::mem::take(&mut chunk)),
+                    weight: chunk_weight,
+                });
                 steps.push(seal.clone());
                 (size, count, chunk_weight) = (0, 0, 0);
             }
@@ -177,9 +224,7 @@ impl Meter {
             count += 1;
             chunk.push((label, bytes));
         }
-        if !chunk.is_empty() {
-            steps.push(Step::Measured { at_ms: now_ms, rows: chunk, weight: chunk_weight });
-        }
+        steps.push(Step::Measured { at_ms, rows: origin.mark(chunk), weight: chunk_weight });
         steps
     }
 

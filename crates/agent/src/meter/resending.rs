@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use quartermaster_client::{AnsweringCluster, Delivery, Report};
+use quartermaster_client::{AnsweringCluster, BacklogReport, Delivery, Report};
 
 use crate::error::AgentError;
 use crate::meter::Meter;
+use crate::meter::backlog::LateUsage;
 use crate::meter::sending::{Batch, MAX_REPORT_HEAD_BYTES, MAX_REQUEST_REPORTS, ResponseOutcome, Verdict, verdict};
 use crate::spool::kept::KeptReport;
 use crate::spool::known_cluster::Relation;
@@ -55,8 +56,7 @@ impl Meter {
     /// Converts a counted report to its kept form, dated now if it had no time. Empty reports are kept too, because a
     /// cluster tolerates only a few gaps in a slave's sequence numbers.
     pub(crate) fn to_keep(&self, owner: Option<&String>, counted: &Report, now_ms: u64) -> Option<KeptReport> {
-        let epoch = counted.epoch.as_deref().unwrap_or_default();
-        let report = self.state().of(owner)?.report(epoch, counted.sequence?)?;
+        let report = self.pending(owner, counted)?;
         let at_ms = if counted.time.is_some() { report.at_ms } else { now_ms };
         Some(KeptReport { slave: counted.slave.clone(), report: SealedReport { at_ms, ..report.clone() } })
     }
@@ -84,6 +84,7 @@ impl Meter {
     /// Returns the oldest kept reports that a restored cluster may have lost, as many as fit into one request; none if
     /// all are counted again.
     pub(crate) fn begin_resending(&mut self) -> Batch {
+        let late_usage = self.backlog.take_answer();
         while self.resending.is_none() {
             let Some(segment) = self.kept.to_resend().filter(|_| self.has_answer) else { return self.empty_batch() };
             let left: VecDeque<KeptReport> = self.kept.read(segment).into();
@@ -93,7 +94,7 @@ impl Meter {
                 self.resending = Some(Resending { segment, left, refused: Vec::new() });
             }
         }
-        let mut batch = Batch { is_resent: true, ..self.empty_batch() };
+        let mut batch = Batch { is_resent: true, late_usage, ..self.empty_batch() };
         for KeptReport { slave, report } in self.resending.iter().flat_map(|resending| &resending.left) {
             let weight = report.weight + MAX_REPORT_HEAD_BYTES;
             if batch.reports.len() == MAX_REQUEST_REPORTS
@@ -103,6 +104,11 @@ impl Meter {
             }
             batch.weight += weight;
             batch.reports.push(self.request(slave, report));
+        }
+
+        // These reports have been counted before, so they belong on their days whatever their origin.
+        if matches!(late_usage, LateUsage::Accepted { .. }) {
+            batch.backlog = batch.reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
         }
         batch
     }
@@ -125,9 +131,9 @@ impl Meter {
         for ((kept, report), result) in resending.left.iter().zip(&batch.reports).zip(&delivery.response.results) {
             match verdict(result, report, false) {
                 Verdict::Counted => counted.push(kept.clone()),
-                Verdict::Redate => too_old += 1,
-                Verdict::SetAside if self.set_aside(report, result)? => {}
-                Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
+                Verdict::TooOld if batch.late_usage == LateUsage::Unavailable => too_old += 1,
+                Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {}
+                Verdict::TooOld | Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
                     *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
                     resending.refused.push(kept.clone());
                 }

@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
-use quartermaster_client::{ClientError, Delivery, LeftClusters, Report, ReportResult};
+use quartermaster_client::{BacklogReport, ClientError, Delivery, LeftClusters, Report, ReportResult};
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 
 use crate::error::AgentError;
 use crate::machine::random;
 use crate::meter::Meter;
+use crate::meter::backlog::{LateUsage, TooOld};
 use crate::scan::result::row;
+use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, SealedReport, Step, total};
 
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
@@ -34,6 +36,9 @@ const MAX_REFUSED_BYTES: u64 = 16 << 20;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Batch {
     pub(crate) reports: Vec<Report>,
+    /// The same reports if they are submitted as late usage, and otherwise none.
+    pub(crate) backlog: Vec<BacklogReport>,
+    pub(crate) late_usage: LateUsage,
     /// The slave of each report: `None` is the agent itself.
     pub(crate) owners: Vec<Option<String>>,
     /// Slaves with reports that were never sent before, and up to which sequence reports had been sent.
@@ -61,8 +66,8 @@ pub(crate) enum Verdict {
     Counted,
     /// Another copy of this state used its sequence.
     Renumber,
-    /// The report was not counted because its license day is closed. Resend it for the current day.
-    Redate,
+    /// The report was not counted because its license day is final.
+    TooOld,
     /// The report will never be counted.
     SetAside,
     /// The report may be counted later, once someone has fixed the cause.
@@ -72,10 +77,21 @@ pub(crate) enum Verdict {
 impl Meter {
     /// Returns the oldest reports that fit into one request. They are recorded as sent.
     pub(crate) fn begin_sending(&mut self) -> Result<Batch, AgentError> {
-        let state = self.state();
-        let mut batch = self.empty_batch();
+        let mut batch = Batch { late_usage: self.backlog.take_answer(), ..self.empty_batch() };
         let mut steps = BTreeMap::new();
-        for (owner, slave, report) in oldest_first(state).take(MAX_REQUEST_REPORTS) {
+        let mut waiting = BTreeSet::new();
+        for (owner, slave, report) in oldest_first(self.spool.state()).take(MAX_REQUEST_REPORTS) {
+            // Content that predates its watch is never late usage, so it needs its own request.
+            let unsent_at = match batch.late_usage {
+                LateUsage::Accepted { unsent_at } if Origin::of(&report.rows) == Origin::Watched => Some(unsent_at),
+                _ => None,
+            };
+            let fits_route = batch.reports.is_empty() || unsent_at.is_none() == batch.backlog.is_empty();
+            if !fits_route || waiting.contains(&owner) {
+                waiting.insert(owner);
+                continue;
+            }
+
             let weight = report.weight + MAX_REPORT_HEAD_BYTES;
             if !batch.reports.is_empty() && batch.weight + weight > self.request_bytes {
                 break;
@@ -84,10 +100,17 @@ impl Meter {
                 batch.sent_before.insert(owner.cloned(), slave.sent.unwrap_or_default());
                 steps.insert(owner, Step::Sent(report.sequence).of(owner));
             }
+
+            let request = self.request(&slave.slave, report);
+            if let Some(unsent_at) = unsent_at {
+                batch.backlog.push(self.backlog.wrap(slave, report, request.clone(), unsent_at));
+            }
             batch.weight += weight;
-            batch.reports.push(self.request(&slave.slave, report));
+            batch.reports.push(request);
             batch.owners.push(owner.cloned());
         }
+
+        self.backlog.save();
         let steps = steps.into_values().collect();
         if let Err(error) = self.spool.commit(steps) {
             self.give_up_or_wait(&error)?;
@@ -112,16 +135,19 @@ impl Meter {
         self.spool.commit(steps.collect()).or_else(|error| self.give_up_or_wait(&error))
     }
 
+    /// Returns the pending report that a request was made from.
+    pub(super) fn pending(&self, owner: Option<&String>, request: &Report) -> Option<&SealedReport> {
+        self.state().of(owner)?.report(request.epoch.as_deref()?, request.sequence?)
+    }
+
     pub(crate) fn request(&self, slave: &str, report: &SealedReport) -> Report {
-        let key = (slave.to_owned(), report.epoch.clone(), report.sequence);
-        let redated = report.at_ms == 0 || self.redated_reports.contains(&key);
         Report {
             slave: slave.to_owned(),
             sequence: Some(report.sequence),
             epoch: Some(report.epoch.clone()),
             pool: self.pool.clone(),
-            time: if redated { None } else { rfc3339(report.at_ms) },
-            rows: report.rows.iter().map(|(label, bytes)| row(label, *bytes)).collect(),
+            time: if self.backlog.is_redated(slave, report) { None } else { rfc3339(report.at_ms) },
+            rows: report.usage().map(|(label, bytes)| row(label, *bytes)).collect(),
             ..Report::default()
         }
     }
@@ -143,6 +169,7 @@ impl Meter {
         }
         let (mut steps, mut kept) = (Vec::new(), Vec::new());
         let mut outcome = ResponseOutcome::All;
+        let mut left_out = Vec::new();
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
         let mut taken: BTreeMap<Option<&String>, BTreeSet<u64>> = BTreeMap::new();
         for ((report, owner), result) in batch.reports.iter().zip(&batch.owners).zip(&response.results) {
@@ -159,8 +186,14 @@ impl Meter {
                     steps.push(Step::Counted { epoch, sequence }.of(owner));
                 }
                 Verdict::Renumber => drop(taken.entry(owner).or_default().insert(sequence)),
-                Verdict::Redate if self.redate(owner, report, now_ms) => outcome = ResponseOutcome::Retry,
-                Verdict::Redate => steps.push(Step::SetAside { epoch, sequence }.of(owner)),
+                Verdict::TooOld => match self.handle_too_old(batch.late_usage, owner, report, result, now_ms)? {
+                    TooOld::Retry => outcome = ResponseOutcome::Retry,
+                    TooOld::SetAside => steps.push(Step::SetAside { epoch, sequence }.of(owner)),
+                    TooOld::LeftOut { bytes } => {
+                        left_out.push(bytes);
+                        steps.push(Step::SetAside { epoch, sequence }.of(owner));
+                    }
+                },
                 Verdict::SetAside if self.set_aside(report, result)? => {
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
@@ -186,31 +219,11 @@ impl Meter {
             }
         }
         self.keep(cluster.as_ref(), kept, now_ms);
-        match self.spool.commit(steps) {
-            Ok(()) => {
-                let state = self.spool.state();
-                self.redated_reports.retain(|(slave, epoch, sequence)| {
-                    state.slaves().any(|(_, state)| state.slave == *slave && state.report(epoch, *sequence).is_some())
-                });
-                Ok(outcome)
-            }
-            Err(error) => self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry),
+        if let Err(error) = self.spool.commit(steps) {
+            return self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry);
         }
-    }
-
-    /// Marks a report whose license day is closed to be resent for the current day. Returns false if it must not be.
-    fn redate(&mut self, owner: Option<&String>, report: &Report, now_ms: u64) -> bool {
-        let Report { slave, time, .. } = report;
-        let (epoch, sequence) = (report.epoch.clone().unwrap_or_default(), report.sequence.unwrap_or_default());
-        let sealed = self.state().of(owner).and_then(|slave| slave.report(&epoch, sequence));
-        if let Some(old) = sealed.filter(|sealed| self.is_old_counter_report(sealed, now_ms)) {
-            tracing::warn!(slave, time, bytes = old.bytes(), "the report's license day is closed; it is not counted");
-            return false;
-        }
-
-        tracing::warn!(slave, sequence, time, "the report's license day is closed; resending it for the current day");
-        self.redated_reports.insert((slave.clone(), epoch, sequence));
-        true
+        self.backlog.settle(self.spool.state(), total(left_out.into_iter()));
+        Ok(outcome)
     }
 
     /// Writes a report that will never be counted to a file for inspection. Returns false if that file is full.
@@ -267,7 +280,7 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
         epoch = slave.epoch,
         sequences = ?taken,
         "another copy of this agent's state has used these sequence numbers; resending the reports in a new epoch. If \
-             both copies are running, give one of them its own slave GUID and an empty state_dir, and start it with \
+             both copies are running, give one of them its own slave id and an empty state_dir, and start it with \
              --existing skip"
     );
 }
@@ -292,8 +305,8 @@ pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first: bool) ->
     match (result.status.as_str(), result.reason.as_deref()) {
         ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed")) if is_first => Verdict::Renumber,
         _ if result.is_counted() => Verdict::Counted,
-        (_, Some("too_old")) if report.time.is_some() => Verdict::Redate,
-        (_, Some("gap_closed" | "epoch_closed" | "malformed" | "overflow")) => Verdict::SetAside,
+        (_, Some("too_old")) if report.time.is_some() => Verdict::TooOld,
+        (_, Some("gap_closed" | "epoch_closed" | "forgotten" | "malformed" | "overflow")) => Verdict::SetAside,
         _ => Verdict::Wait,
     }
 }

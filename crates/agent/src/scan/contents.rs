@@ -110,10 +110,14 @@ impl Contents {
 
     /// Returns the files that may have the content of a file: those that begin with `head`, and those that it is named
     /// after. With a head, these matter only if they are too short to have one, or are in the same directory.
-    fn candidates(&self, path: &Path, head: Option<Fingerprint>) -> BTreeSet<FileId> {
+    fn candidates(&self, file: &FoundFile, head: Option<Fingerprint>) -> BTreeSet<FileId> {
+        let path = &file.path;
         let names = original_names(name(path));
         let mut found: BTreeSet<FileId> =
             likeliest(head.and_then(|head| self.by_head.get(&head)), MAX_CANDIDATES).collect();
+        if let Some(log) = &file.rotated_from {
+            found.extend(likeliest(self.by_place.get(log), MAX_CANDIDATES));
+        }
         for name in names {
             found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), MAX_CANDIDATES));
             if head.is_none() {
@@ -188,7 +192,7 @@ impl<'a> Lookup<'a> {
         let mut best = Known::Nothing;
         let mut best_rank = (0, false);
         let mut tails = BTreeMap::new();
-        for id in contents.candidates(&self.found.path, head) {
+        for id in contents.candidates(self.found, head) {
             let Some(original) = self.scan.file(id).filter(|original| original.mark.offset >= MIN_COMPARED_BYTES)
             else {
                 continue;

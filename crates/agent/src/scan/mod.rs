@@ -2,6 +2,8 @@
 //! written to the spool.
 
 mod contents;
+mod growth;
+pub(crate) mod history;
 mod links;
 mod listings;
 mod names;
@@ -16,5 +18,3 @@ mod walk;
 pub(crate) const MAX_REPORT_BYTES: u64 = 192 << 10;
 /// Maximum number of rows in a report; the cluster accepts twice as many.
 pub(crate) const MAX_REPORT_ROWS: usize = 5_000;
-/// A report never spans a quarter-hour boundary, because a license day may begin at any of them.
-pub(crate) const SLOT_MS: u64 = 15 * 60_000;

@@ -1,12 +1,14 @@
 //! Recognizes the names that people and programs give to copies of a file.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 /// Maximum number of words of a name that are looked at.
 const MAX_WORDS: usize = 12;
+/// Minimum number of digits in a date, as in `2026-11`.
+const MIN_DATE_DIGITS: usize = 6;
 
 /// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
@@ -53,6 +55,30 @@ pub(crate) fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
     between(original, b"") || between(stem, extension)
 }
 
+/// Returns the names that a log can have had before rotation added a number or a date, either at the end or before the
+/// extension. This is stricter than [`is_rotated_name`], because the name alone decides that a file is counted: `app2.log`
+/// and `app-2.log` are usually other programs' logs.
+pub(crate) fn names_before_rotation(name: &OsStr) -> Vec<OsString> {
+    let name = name.as_bytes();
+    let extension = name.iter().rposition(|byte| *byte == b'.').filter(|dot| !is_rotation_suffix(&name[*dot..]));
+
+    let mut names = Vec::new();
+    for end in std::iter::once(name.len()).chain(extension) {
+        for start in (1..end).rev().take_while(|at| name[*at].is_ascii_digit() || b".-_T:".contains(&name[*at])) {
+            if is_rotation_suffix(&name[start..end]) {
+                names.push(OsString::from_vec([&name[..start], &name[end..]].concat()));
+            }
+        }
+    }
+    names
+}
+
+fn is_rotation_suffix(suffix: &[u8]) -> bool {
+    let digits = suffix.iter().filter(|byte| byte.is_ascii_digit()).count();
+    let is_number = suffix[0] == b'.' && digits > 0 && digits == suffix.len() - 1;
+    is_number || (b".-_".contains(&suffix[0]) && digits >= MIN_DATE_DIGITS)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,6 +114,18 @@ mod tests {
         for name in ["worker-1.log", "app.log-", "1", "2026-11-25"] {
             assert_eq!(rotated_log(name.as_bytes()), name.as_bytes());
         }
+    }
+
+    #[test]
+    fn only_a_number_after_a_dot_or_a_date_makes_a_rotated_name() {
+        let is_rotated = |name: &str, log: &str| names_before_rotation(name.as_ref()).contains(&log.into());
+        for name in ["app.log.12", "app.1.log", "app.log-20261125", "app.log.2026-11-25_10", "app-2026-11-25.3.log"] {
+            assert!(is_rotated(name, "app.log"), "{name}");
+        }
+        for name in ["app.log", "app2.log", "app-2.log", "app-8080.log", "app.log2", "app.log.", "app.log.1.gz"] {
+            assert!(!is_rotated(name, "app.log"), "{name}");
+        }
+        assert!(is_rotated("10.0.0.1.2", "10.0.0.1") && !is_rotated("10.0.0.12", "10.0.0.1"));
     }
 
     #[test]

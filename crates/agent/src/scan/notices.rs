@@ -46,6 +46,8 @@ impl Notices {
             let watch = &watches[index];
             let effect = if skipped {
                 "this content is not counted"
+            } else if watch.existing.is_none() {
+                "this content counts toward the days on which it was written, unless they are final"
             } else {
                 "this content counts as today's usage; to avoid that, pass --existing skip on the first run"
             };

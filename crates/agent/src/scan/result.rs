@@ -5,7 +5,9 @@ use std::path::Path;
 
 use quartermaster_client::Row;
 
+use crate::dating::{DAY_MS, Usage};
 use crate::files::file::{FileId, Mark, Stamp};
+use crate::scan::growth::{self, NewBytes};
 use crate::spool::state::{AgentState, Label, Step, Tracked};
 
 /// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
@@ -22,7 +24,7 @@ pub(crate) struct ScanResult<'a> {
     /// Upper limit for the size of the rows in a request, in bytes.
     budget: u64,
     changed: BTreeMap<FileId, Option<Tracked>>,
-    pub(crate) rows: BTreeMap<Label, u64>,
+    counted: Vec<NewBytes>,
     pub(crate) weight: u64,
     /// What was remembered in this scan, by the id of its content.
     pub(crate) remembered: Vec<FileId>,
@@ -39,7 +41,7 @@ impl<'a> ScanResult<'a> {
             now_ms,
             budget,
             changed: BTreeMap::new(),
-            rows: BTreeMap::new(),
+            counted: Vec::new(),
             weight: 0,
             remembered: Vec::new(),
             truncated: BTreeMap::new(),
@@ -119,14 +121,12 @@ impl<'a> ScanResult<'a> {
         contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
     }
 
-    pub(crate) fn count(&mut self, label: Label, bytes: u64) {
-        if bytes == 0 {
-            return;
+    pub(crate) fn count(&mut self, new: NewBytes) {
+        if new.usage.bytes > 0 {
+            let days = 1 + new.usage.divided_ms(self.now_ms) / DAY_MS;
+            self.weight += days * weight(&new.usage.label, u64::MAX);
+            self.counted.push(new);
         }
-        if !self.rows.contains_key(&label) {
-            self.weight += weight(&label, u64::MAX);
-        }
-        *self.rows.entry(label).or_default() += bytes;
     }
 
     /// Returns true if the size limit is reached.
@@ -134,13 +134,13 @@ impl<'a> ScanResult<'a> {
         self.weight >= self.budget
     }
 
-    /// Returns the steps that apply this scan to the state, and the rows to report.
-    pub(crate) fn steps(self) -> (Vec<Step>, BTreeMap<Label, u64>) {
+    /// Returns the steps that apply this scan to the state, and the usage to report.
+    pub(crate) fn steps(self) -> (Vec<Step>, Vec<Usage>) {
         let step = |(id, tracked): (FileId, Option<Tracked>)| match tracked {
             Some(tracked) => Some(Step::Tracked(id, Box::new(tracked))),
             None => self.state.files.contains_key(&id).then_some(Step::Forgotten(id)),
         };
-        (self.changed.into_iter().filter_map(step).collect(), self.rows)
+        (self.changed.into_iter().filter_map(step).collect(), growth::usage(self.counted))
     }
 }
 

@@ -9,12 +9,15 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::config::{Existing, Watch};
+use crate::dating::Usage;
 use crate::files::compressed::is_compressed;
 use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare, growth};
 use crate::files::open_files::OpenFiles;
 use crate::files::syncs::Syncs;
 use crate::files::watched::File;
 use crate::scan::contents::{Contents, Known, Lookup, is_rotated};
+use crate::scan::growth::NewBytes;
+use crate::scan::history::ScanHistory;
 use crate::scan::links;
 use crate::scan::listings::Listings;
 use crate::scan::names::rotated_log_path;
@@ -39,7 +42,7 @@ type Problems = BTreeMap<PathBuf, String>;
 #[derive(Debug)]
 pub(crate) struct ScanOutcome {
     pub(crate) steps: Vec<Step>,
-    pub(crate) rows: BTreeMap<Label, u64>,
+    pub(crate) usage: Vec<Usage>,
     /// True if the size limit ended the scan early.
     pub(crate) more: bool,
 }
@@ -63,12 +66,13 @@ pub(crate) struct Tailer {
     open_files: OpenFiles,
     syncs: Syncs,
     notices: Notices,
+    pub(crate) history: ScanHistory,
     /// True if a file that is to be skipped changed too fast to be read.
     restless: bool,
 }
 
 impl Tailer {
-    pub(crate) fn new(watches: Vec<Watch>, others: Vec<Watch>) -> Tailer {
+    pub(crate) fn new(watches: Vec<Watch>, others: Vec<Watch>, history: ScanHistory) -> Tailer {
         Tailer {
             watches,
             others,
@@ -76,8 +80,14 @@ impl Tailer {
             open_files: OpenFiles::default(),
             syncs: Syncs::default(),
             notices: Notices::default(),
+            history,
             restless: false,
         }
+    }
+
+    /// Returns true if the next scan may find bytes that it has to divide among earlier days.
+    pub(crate) fn looks_back(&self, state: &AgentState) -> bool {
+        self.watches.iter().any(|watch| watch.existing.is_none() || !is_new(state, watch))
     }
 
     /// Makes the next scan read all files again, because the last result was not written to disk.
@@ -91,6 +101,11 @@ impl Tailer {
         self.restless = false;
         let Walk { files, ids, mut problems, unmatched, .. } = self.walk();
         self.notices.log_unmatched(&self.watches, &unmatched);
+        self.history.begin_scan(self.watches.iter().any(|watch| is_new(state, watch)), now_ms);
+        for path in problems.keys() {
+            self.history.postpone(path);
+        }
+
         let mut scan = ScanResult::new(state, now_ms, budget, ids);
         let mut fresh = Vec::new();
         let mut note_problem = |path: &Path, error: io::Error| {
@@ -132,6 +147,9 @@ impl Tailer {
             late.retain(|found| skips(state, &self.watches[found.watch]) && scan.file(found.id).is_none());
             scan.present.extend(late.iter().map(|found| found.id));
             self.add_files(&mut scan, late, &mut problems);
+        }
+        for path in problems.keys() {
+            self.history.postpone(path);
         }
         self.notices.log_problems(problems);
         self.finish_scan(scan)
@@ -182,7 +200,7 @@ impl Tailer {
         // name than its copies; of several copies, the largest comes first
         fresh.sort_by_cached_key(|found| {
             let is_back = contents.is_back(scan, &self.open_files, found);
-            (!is_back, found.path.as_os_str().len(), Reverse(found.stamp.size))
+            (!is_back, found.rotated_from.is_some(), found.path.as_os_str().len(), Reverse(found.stamp.size))
         });
         for last in [false, true] {
             for found in std::mem::take(&mut fresh) {
@@ -192,7 +210,10 @@ impl Tailer {
                 match self.add_file(scan, &found, &mut contents, last) {
                     Ok(Added::Done) => {}
                     Ok(Added::AfterOthers) => fresh.push(found),
-                    Ok(Added::Unstable) => self.restless |= skips(scan.state, &self.watches[found.watch]),
+                    Ok(Added::Unstable) => {
+                        self.restless |= skips(scan.state, &self.watches[found.watch]);
+                        self.history.postpone(&found.path);
+                    }
                     Err(error) => drop(problems.insert(found.path, error.to_string())),
                 }
             }
@@ -204,16 +225,16 @@ impl Tailer {
         let more = scan.is_full();
         let all = !more && !self.restless;
         scan.forget_oldest_missing();
-        let fresh = |watch: &&Watch| all && !scan.state.scanned_watches.contains(&watch.name);
+        let fresh = |watch: &&Watch| all && is_new(scan.state, watch);
         let begun: Vec<Step> = self.watches.iter().filter(fresh).map(|watch| Step::Begun(watch.name.clone())).collect();
         if all {
             self.notices.log_existing(&self.watches);
         }
         self.open_files.retain(|id| scan.present.contains(&id) || scan.file(id).is_some());
         self.observations.retain(|id| scan.present.contains(&id) || self.open_files.get(id).is_some());
-        let (mut steps, rows) = scan.steps();
+        let (mut steps, usage) = scan.steps();
         steps.extend(begun);
-        ScanOutcome { steps, rows, more }
+        ScanOutcome { steps, usage, more }
     }
 
     /// Updates a tracked file that was found. Returns false if its content must be looked up like that of a new file.
@@ -250,7 +271,7 @@ impl Tailer {
                     .extend(self.open_files.counted(found.id).map(|at| (FileId::of_content(&before.mark), at)));
                 return Ok(false);
             }
-            Comparison::Unstable => {}
+            Comparison::Unstable => self.history.postpone(&found.path),
         }
         Ok(true)
     }
@@ -276,7 +297,7 @@ impl Tailer {
             scan.present.insert(id);
             if let Some(watch) = is_watched(&path) {
                 // renamed while its directory was read, so that the walk saw neither name
-                let found = FoundFile { id, path, stamp, watch };
+                let found = FoundFile { id, path, stamp, watch, rotated_from: None };
                 return Ok((!self.update_file(scan, &found)?).then_some(found));
             }
             return self.update_moved(scan, id, &before, &path);
@@ -331,7 +352,7 @@ impl Tailer {
                 let watch = self.watches.iter().position(|watch| watch.covers(before.origin()));
                 let path = before.path().to_owned();
                 let stamp = Stamp::from_metadata(&file.metadata()?);
-                return Ok(watch.map(|watch| FoundFile { id, path, stamp, watch }));
+                return Ok(watch.map(|watch| FoundFile { id, path, stamp, watch, rotated_from: None }));
             }
             Comparison::Grown(mark) => {
                 self.advance(scan, id, before.clone(), file, mark)?;
@@ -339,8 +360,10 @@ impl Tailer {
             Comparison::Rewritten(_) => {
                 self.open_files.close(id);
                 scan.remember(id, before);
+                // The inode may now belong to the next copy of the log, which must still be found.
+                scan.present.remove(&id);
             }
-            Comparison::Unstable => {}
+            Comparison::Unstable => self.history.postpone(before.path()),
         }
         Ok(None)
     }
@@ -361,7 +384,7 @@ impl Tailer {
             return Ok(Added::Unstable);
         };
         let watch = &self.watches[found.watch];
-        let existed = before.is_none() && !scan.state.scanned_watches.contains(&watch.name);
+        let existed = before.is_none() && is_new(scan.state, watch);
         let skipped = existed && skips(scan.state, watch);
         // a missing file's inode may be another file's by now
         let earlier =
@@ -373,7 +396,7 @@ impl Tailer {
         } else {
             Lookup::new(scan, &self.open_files, found, (&file, mark), (compared, settled, last))?.known(contents)?
         };
-        let origin = before.as_ref().filter(|before| before.copy_of.is_none()).map_or(&*found.path, Tracked::origin);
+        let origin = before.as_ref().filter(|before| before.copy_of.is_none()).map_or(found.source(), Tracked::origin);
         let mut tracked = Tracked::continuing(origin, &found.path, mark);
         let (counted, original) = match known {
             Known::Nothing => (compared, None),
@@ -394,7 +417,11 @@ impl Tailer {
         if !grown.is_stable && !skipped {
             return Ok(Added::Unstable);
         }
-        let mut label = self.label(&found.path);
+        let continued = original.as_ref().map(|(id, _)| *id).filter(|id| !scan.present.contains(id));
+        let skipped = skipped || self.is_old_rotated_file(scan, found, continued);
+        let scanned_ms = self.previous_scan(scan, found, continued.unwrap_or(found.id), &mark);
+
+        let mut label = self.label(found.source());
         match original {
             Some((id, mut other)) if scan.present.contains(&id) => {
                 if has_all && tracked.copy_of.is_none() && is_rotated(other.path(), &found.path) {
@@ -407,27 +434,82 @@ impl Tailer {
                     return Ok(Added::Unstable);
                 }
             }
-            Some((id, other)) => {
-                if self.watches.iter().any(|watch| watch.covers(other.origin())) {
-                    label = self.label(other.origin());
-                    tracked = Tracked::continuing(other.origin(), &found.path, tracked.mark);
-                }
-                let here = other.origin() == found.path || other.path() == found.path;
-                if here && has_all && self.open_files.get(id).is_none() {
-                    // this file takes its place
-                    scan.forget(id);
-                }
-            }
+            Some((id, other)) => label = self.take_over(scan, id, &other, &mut tracked, has_all).unwrap_or(label),
             None => {}
         }
         let bytes = self.countable(tracked.origin(), &file, grown.bytes)?;
         if existed && mark.offset > 0 {
             self.notices.add_existing(found.watch, skipped, bytes);
         }
-        scan.count(label, if skipped { 0 } else { bytes });
+        if !skipped {
+            scan.count(
+                NewBytes::new(label, bytes, grown.stamp, scanned_ms, scan.now_ms).in_new_file(found, counted == 0),
+            );
+        }
         contents.add(found.id, &tracked);
         self.track(scan, found.id, tracked, &file, &grown);
         Ok(Added::Done)
+    }
+
+    /// Lets a new file continue one that is gone. Returns the old file's label if that still applies.
+    fn take_over(
+        &self,
+        scan: &mut ScanResult<'_>,
+        id: FileId,
+        old: &Tracked,
+        new: &mut Tracked,
+        has_all: bool,
+    ) -> Option<Label> {
+        let is_in_place = old.origin() == new.path() || old.path() == new.path();
+        if is_in_place && has_all && self.open_files.get(id).is_none() {
+            scan.forget(id);
+        }
+
+        let watch = self.watches.iter().find(|watch| watch.covers(old.origin()))?;
+        *new = Tracked::continuing(old.origin(), new.path(), new.mark);
+        Some(watch.label(old.origin()))
+    }
+
+    /// Returns true for a file that is watched only for its rotated name, and must not count: an older version has dealt
+    /// with it, or it predates a watch whose `existing` setting applies to the files that the pattern names.
+    fn is_old_rotated_file(&self, scan: &ScanResult<'_>, found: &FoundFile, continued: Option<FileId>) -> bool {
+        let was_just_copied = continued.is_some_and(|id| scan.remembered.contains(&id));
+        if found.rotated_from.is_none() || scan.file(found.id).is_some() || was_just_copied {
+            return false;
+        }
+
+        let watch = &self.watches[found.watch];
+        if is_new(scan.state, watch) {
+            watch.existing.is_some()
+        } else {
+            found.stamp.modified_ms() < self.history.upgraded_ms()
+        }
+    }
+
+    /// Returns the time after which the uncounted bytes of a file were written, or `None` if they predate its watch. `id`
+    /// is the file or content that it may continue.
+    fn previous_scan(&self, scan: &ScanResult<'_>, found: &FoundFile, id: FileId, mark: &Mark) -> Option<u64> {
+        if scan.file(id).is_some() {
+            return Some(self.last_seen_ms(scan, id, &found.path, mark));
+        }
+
+        let watch = &self.watches[found.watch];
+        let read_ms = if is_new(scan.state, watch) { None } else { self.history.last_read_ms(&found.path) };
+        // With an explicit setting, existing content is usage of the current day.
+        read_ms.or(watch.existing.map(|_| scan.now_ms))
+    }
+
+    /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.
+    fn last_seen_ms(&self, scan: &ScanResult<'_>, id: FileId, path: &Path, mark: &Mark) -> u64 {
+        let read_ms = self.history.last_read_ms(path).unwrap_or(self.history.scanned_ms());
+        match scan.state.files.get(&id) {
+            Some(Tracked { gone_ms: Some(gone_ms), mark: old, .. })
+                if !id.is_content() && old.created_ns == mark.created_ns =>
+            {
+                read_ms.min(*gone_ms)
+            }
+            _ => read_ms,
+        }
     }
 
     /// Counts what was appended to a file since it was scanned. Returns false if it was truncated.
@@ -449,11 +531,15 @@ impl Tailer {
     ) -> io::Result<bool> {
         let grown = growth(file, &tracked.mark, tracked.mark.offset, &mark)?;
         if grown.is_stable {
-            scan.count(self.label(tracked.origin()), self.countable(tracked.origin(), file, grown.bytes)?);
+            let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
+            let scanned_ms = self.last_seen_ms(scan, id, tracked.path(), &mark);
+            scan.count(NewBytes::new(self.label(tracked.origin()), bytes, grown.stamp, Some(scanned_ms), scan.now_ms));
             if !tracked.mark.is_uncertain() || mark.offset > tracked.mark.offset {
                 tracked.mark = mark;
             }
             self.track(scan, id, tracked, file, &grown);
+        } else {
+            self.history.postpone(tracked.path());
         }
         Ok(grown.is_stable)
     }
@@ -505,5 +591,9 @@ impl Tailer {
 
 /// Returns true if this is a watch's first scan, and what its files hold does not count.
 fn skips(state: &AgentState, watch: &Watch) -> bool {
-    (state.after_loss || watch.existing == Existing::Skip) && !state.scanned_watches.contains(&watch.name)
+    (state.after_loss || watch.existing == Some(Existing::Skip)) && is_new(state, watch)
+}
+
+fn is_new(state: &AgentState, watch: &Watch) -> bool {
+    !state.scanned_watches.contains(&watch.name)
 }

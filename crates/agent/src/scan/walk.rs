@@ -1,4 +1,4 @@
-//! Finds the files that match the watch patterns.
+//! Finds the files that match the watch patterns, or did so before they were rotated.
 //!
 //! Symbolic links to files are followed. Links to directories could form a cycle, so they are only followed if a
 //! pattern names them. A file with several names is counted once, under the first name found.
@@ -13,6 +13,7 @@ use crate::config::Watch;
 use crate::config::pattern::Part;
 use crate::files::file::{FileId, Stamp};
 use crate::files::watched;
+use crate::scan::names::names_before_rotation;
 
 /// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
 pub(crate) const MAX_FILES: usize = 1_000_000;
@@ -29,11 +30,24 @@ pub(crate) struct FoundFile {
     pub(crate) stamp: Stamp,
     /// The index of the watch.
     pub(crate) watch: usize,
+    /// The watched path, if the file was found only as a rotated form of it.
+    pub(crate) rotated_from: Option<PathBuf>,
 }
 
 impl FoundFile {
     pub(crate) fn new(path: PathBuf, about: &fs::Metadata, watch: usize) -> FoundFile {
-        FoundFile { id: FileId::from_metadata(about), path, stamp: Stamp::from_metadata(about), watch }
+        FoundFile {
+            id: FileId::from_metadata(about),
+            path,
+            stamp: Stamp::from_metadata(about),
+            watch,
+            rotated_from: None,
+        }
+    }
+
+    /// Returns the path under which the file's bytes are reported.
+    pub(crate) fn source(&self) -> &Path {
+        self.rotated_from.as_ref().unwrap_or(&self.path)
     }
 }
 
@@ -51,6 +65,9 @@ pub(crate) struct Walk {
     exists: bool,
     /// True if the current watch matches a file.
     matches: bool,
+    rotated: Vec<FoundFile>,
+    /// For each directory, its rotated files by their earlier names.
+    rotated_names: BTreeMap<PathBuf, BTreeMap<OsString, Vec<PathBuf>>>,
 }
 
 /// Returns all files that match the watches, in a fixed order.
@@ -68,12 +85,25 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
             walk.unmatched.push(index);
         }
     }
+
+    // These come last, so that a watch that names a rotated file takes precedence.
+    for found in std::mem::take(&mut walk.rotated) {
+        walk.add(found);
+    }
     walk
 }
 
 impl Walk {
     /// Matches the rest of the pattern below `path`.
     fn step(&mut self, watch: &Watch, path: &Path, rest: &[Part], depth: usize) {
+        if let [last @ (Part::Name(_) | Part::Wild(_))] = rest {
+            let logs: Vec<OsString> = self.rotated_in(path).keys().filter(|log| last.matches(log)).cloned().collect();
+            for log in logs {
+                let log = path.join(log);
+                self.take_rotated(watch, &log, &log);
+            }
+        }
+
         match rest.split_first() {
             None => self.take(watch, path, depth),
             Some((Part::Name(name), rest)) => {
@@ -101,10 +131,21 @@ impl Walk {
         if watch.excludes(path) {
             return;
         }
-        let about = watched::metadata(path);
+        let mut about = watched::symlink_metadata(path);
+        if about.as_ref().is_ok_and(fs::Metadata::is_symlink) {
+            about = watched::metadata(path);
+            // Rotation happens beside the link's target.
+            if let Ok(target) = watched::canonicalize(path) {
+                self.take_rotated(watch, path, &target);
+            }
+        }
+
         self.exists |= about.is_ok();
         match about {
-            Ok(about) if about.is_file() => self.add(path, &about),
+            Ok(about) if about.is_file() => {
+                self.matches = true;
+                self.add(FoundFile::new(path.to_owned(), &about, self.watch));
+            }
             Ok(about) if about.is_dir() && depth < MAX_DEPTH => {
                 for (name, kind) in self.entries(path) {
                     let below = path.join(name);
@@ -126,12 +167,51 @@ impl Walk {
         }
     }
 
-    fn add(&mut self, path: &Path, about: &fs::Metadata) {
-        self.matches = true;
+    /// Adds the rotated forms of `target`, which is the watched file `log` or the file that it links to.
+    fn take_rotated(&mut self, watch: &Watch, log: &Path, target: &Path) {
+        // The pattern of a usage log already includes its rotated names.
+        if watch.is_usage_log() || watch.excludes(log) || watched::metadata(log).is_ok_and(|about| about.is_dir()) {
+            return;
+        }
+
+        let Some((directory, name)) = target.parent().zip(target.file_name()) else { return };
+        for path in self.rotated_in(directory).get(name).cloned().unwrap_or_default() {
+            if !watch.excludes(&path)
+                && !watch.pattern.covers(&path)
+                && self.rotated.len() < MAX_FILES
+                && let Ok(about) = watched::symlink_metadata(&path)
+                && about.is_file()
+            {
+                let rotated_from = Some(log.to_owned());
+                self.rotated.push(FoundFile { rotated_from, ..FoundFile::new(path, &about, self.watch) });
+            }
+        }
+    }
+
+    fn rotated_in(&mut self, directory: &Path) -> &BTreeMap<OsString, Vec<PathBuf>> {
+        self.rotated_names.entry(directory.to_owned()).or_insert_with(|| {
+            let mut logs: BTreeMap<OsString, Vec<PathBuf>> = BTreeMap::new();
+            // A watch that names its file needs no permission to list the directory, so an error is not a problem.
+            for entry in watched::read_dir(directory).into_iter().flatten().flatten() {
+                for log in names_before_rotation(&entry.file_name()) {
+                    logs.entry(log).or_default().push(entry.path());
+                }
+            }
+            for paths in logs.values_mut() {
+                paths.sort();
+            }
+            logs
+        })
+    }
+
+    fn add(&mut self, found: FoundFile) {
         if self.files.len() >= MAX_FILES {
-            self.complain(path, format!("limit of {MAX_FILES} files reached; split the files among several agents"));
-        } else if self.ids.insert(FileId::from_metadata(about)) {
-            self.files.push(FoundFile::new(path.to_owned(), about, self.watch));
+            self.complain(
+                &found.path,
+                format!("limit of {MAX_FILES} files reached; split the files among several agents"),
+            );
+        } else if self.ids.insert(found.id) {
+            self.files.push(found);
         }
     }
 

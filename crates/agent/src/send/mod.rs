@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report, Request};
+use quartermaster_client::{ApiError, BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request};
 use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
@@ -32,6 +32,22 @@ pub(crate) struct Connection<C> {
     is_accepted: bool,
     /// True if the last request failed.
     has_failed: bool,
+}
+
+/// The reports of a request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Reports<'a> {
+    Ordinary(&'a [Report]),
+    Backlog(&'a [BacklogReport]),
+}
+
+impl Reports<'_> {
+    async fn deliver(self, client: &Client, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
+        match self {
+            Reports::Ordinary(reports) => client.deliver_reports(reports, left).await,
+            Reports::Backlog(reports) => client.deliver_backlog(reports, left).await,
+        }
+    }
 }
 
 /// Sends one request. Requests run concurrently only once the credential has been accepted, because a burst with a
@@ -122,7 +138,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     /// Sends reports. Nodes of the clusters in `left` are passed over.
     pub(crate) async fn report(
         &mut self,
-        reports: &[Report],
+        reports: Reports<'_>,
         left: &Arc<LeftClusters>,
     ) -> Result<Delivery, ClientError> {
         self.check_login()?;
@@ -195,15 +211,15 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
     }
 
-    async fn try_nodes(&mut self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
+    async fn try_nodes(&mut self, reports: Reports<'_>, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         let client = self.client()?;
-        let error = match self.first_choice(&client).deliver_reports(reports, left).await {
+        let error = match reports.deliver(&self.first_choice(&client), left).await {
             Err(error) if may_succeed_elsewhere(&error) => error,
             result => return result,
         };
         let Some(others) = client.with_other_nodes(&self.members) else { return Err(error) };
         tracing::debug!(%error, nodes = ?others.nodes(), "no configured node is available; trying the other known members");
-        match others.deliver_reports(reports, left).await {
+        match reports.deliver(&others, left).await {
             Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
             // Report the configured nodes' error, unless the other one is more informative.
             Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
@@ -266,7 +282,7 @@ mod tests {
             };
             let mut connection = Connection::new(connect, Disk::new(folder.path()), Vec::new());
 
-            let delivery = connection.report(&[], &Arc::default()).await.unwrap();
+            let delivery = connection.report(Reports::Ordinary(&[]), &Arc::default()).await.unwrap();
             assert_eq!(delivery.repeated, proxy_status.is_some());
             send(&Mutex::new(connection), Request::post(["sources", "eda", "readings"])).await.unwrap();
         }

@@ -5,6 +5,10 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
+
+use crate::machine::{millis, since_epoch};
+
 /// The maximum size of a file that is read. The largest spool has a little more than twice the limit of `spool_bytes`.
 const MAX_FILE_BYTES: usize = u32::MAX as usize;
 
@@ -36,6 +40,16 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the content of a JSON file, or `None` if it is missing or damaged.
+    pub(crate) fn read_json<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        serde_json::from_slice(&self.read(name).ok()??).ok()
+    }
+
+    /// Returns the time of the last write, unless an archive has reset it.
+    pub(crate) fn modified_ms(&self, name: &str) -> Option<u64> {
+        Some(millis(since_epoch(fs::metadata(self.path(name)).ok()?.modified().ok()?))).filter(|at_ms| *at_ms > 0)
     }
 
     /// Opens a file for writing and creates it if it does not exist, readable by its owner only.

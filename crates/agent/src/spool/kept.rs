@@ -2,14 +2,16 @@
 //! backup loses these reports, so the agent sends them again.
 //!
 //! The reports are stored in segment files, with one frame appended per response. Segments are deleted whole, oldest
-//! first, when a backup covers them, when their reports are too old to be counted on the original day, or when pending
+//! first, when a backup covers them, four days after their reports were acknowledged, or when pending
 //! reports need the space. The files are only read after a restore, and to determine which reports the first and last
 //! segments contain.
 
 use std::collections::VecDeque;
 use std::io;
+use std::time::{Duration, UNIX_EPOCH};
 
 use quartermaster_core::codec;
+use quartermaster_core::domain::accounting::MAX_DAYS;
 use serde::{Deserialize, Serialize};
 
 use crate::spool::disk::Disk;
@@ -26,9 +28,10 @@ const SEGMENTS: u64 = 64;
 const SEGMENT_MS: u64 = 12 * 3_600_000;
 /// Delay before reports that the cluster rejected are resent.
 const REFUSED_MS: u64 = 3_600_000;
-/// Maximum age at which a report can still count on its own day: the rest of that day and three more, plus a margin
-/// for long days and clock errors.
+/// How long reports are kept after they were acknowledged.
 const KEPT_MS: u64 = (4 * 24 + 2) * 3_600_000;
+/// The age from which the cluster does not keep a report's day, so that resending it is pointless.
+const MAX_RESENT_AGE_MS: u64 = (MAX_DAYS as u64 + 2) * 86_400_000;
 
 /// A counted report, and its slave.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +164,10 @@ impl Kept {
             drop(self.disk.write_at(&file, &[], size));
             return Err(error);
         }
+        // The age of a segment must be on the agent's clock, even if a file server has another.
+        if let Err(error) = file.set_modified(UNIX_EPOCH + Duration::from_millis(now_ms)) {
+            tracing::debug!(%error, "cannot set the time of the retained reports");
+        }
         if is_new {
             self.segments.push_back(Segment { summary: Some(Summary::default()), ..Segment::new(number, 0) });
             self.next += 1;
@@ -184,13 +191,18 @@ impl Kept {
 
     /// Deletes the segments that a backup covers, and those that are too old.
     pub(crate) fn drop_covered(&mut self, backup: Option<u64>, now_ms: u64) {
-        while self.summary(0).is_some_and(|summary| summary.newest_ms.saturating_add(KEPT_MS) < now_ms) {
+        while self.summary(0).is_some_and(|summary| summary.newest_ms.saturating_add(MAX_RESENT_AGE_MS) < now_ms) {
             self.drop_oldest();
         }
         // Skip the segments that are being resent, because no backup of this cluster covers them.
         let first = self.segments.partition_point(|segment| segment.number <= self.resend_to);
         while let Some(number) = self.segments.get(first).map(|segment| segment.number) {
-            if self.summary(first).zip(backup).is_none_or(|(summary, backup)| summary.last_record > backup) {
+            let summary = self.summary(first).unwrap_or_default();
+            let is_covered = backup.is_some_and(|backup| summary.last_record <= backup);
+            // A backlog is already old when it is acknowledged.
+            let acknowledged_ms = self.disk.modified_ms(&name(number)).unwrap_or(summary.newest_ms);
+            let is_old = acknowledged_ms.saturating_add(KEPT_MS) < now_ms;
+            if !is_covered && !is_old {
                 return;
             }
             self.remove(number);

@@ -10,6 +10,7 @@ pub(crate) mod disk;
 pub(crate) mod frames;
 pub(crate) mod kept;
 pub(crate) mod known_cluster;
+pub(crate) mod origin;
 pub(crate) mod seen;
 pub(crate) mod state;
 
@@ -29,7 +30,7 @@ use crate::spool::state::{AgentState, Step};
 const NAME: &str = "spool";
 /// A damaged spool is kept under this name for investigation.
 const DAMAGED: &str = "spool.damaged";
-/// The slave's GUID, in a file of its own, so that it survives the loss of the spool.
+/// The slave's id, in a file of its own, so that it survives the loss of the spool.
 const SLAVE: &str = "slave";
 /// The file that an agent locks while it uses the directory.
 const LOCK: &str = "lock";
@@ -64,6 +65,8 @@ pub(crate) struct Spool {
     base: u64,
     /// True if a sync failed, so that the content on disk is unknown.
     unsure: bool,
+    /// The time of the last write before this process opened the spool; `None` if the spool is new, or that is unknown.
+    pub(crate) inherited_ms: Option<u64>,
     _lock: Lock,
 }
 
@@ -93,7 +96,10 @@ impl Spool {
                         write_slave(&disk, &state.slave).map_err(failed)?;
                     }
                     let file = disk.open(NAME).map_err(failed)?;
-                    let mut spool = Spool { disk, state: *state, file, end, base, unsure: false, _lock: lock };
+                    let newest_ms = state.sealed.back().map(|report| report.at_ms);
+                    let inherited_ms = disk.modified_ms(NAME).max(newest_ms);
+                    let mut spool =
+                        Spool { disk, state: *state, file, end, base, unsure: false, inherited_ms, _lock: lock };
                     if spool.state.sent.is_none() {
                         let sent = Step::Sent(spool.state.next - 1);
                         spool.commit(vec![sent]).map_err(AgentError::new)?;
@@ -119,7 +125,7 @@ impl Spool {
         let file = disk.replace(NAME, &bytes).map_err(failed)?;
         write_slave(&disk, &state.slave).map_err(failed)?;
         let end = bytes.len() as u64;
-        Ok(Spool { disk, state, file, end, base: end, unsure: false, _lock: lock })
+        Ok(Spool { disk, state, file, end, base: end, unsure: false, inherited_ms: None, _lock: lock })
     }
 
     pub(crate) const fn state(&self) -> &AgentState {
@@ -187,6 +193,11 @@ impl Spool {
             }
         }
     }
+}
+
+/// Returns true if no agent has used the directory yet.
+pub(crate) fn is_new(disk: &Disk) -> bool {
+    !disk.path(NAME).exists() && !disk.path(SLAVE).exists()
 }
 
 /// Reads the state of a directory without locking it, so that an agent may be using it; `None` if there is no spool.

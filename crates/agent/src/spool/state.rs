@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::file::{FileId, Mark};
 use crate::spool::counters::{CounterChange, CounterChangeV4, CounterState};
+use crate::spool::origin::Origin;
 use crate::spool::seen::Seen;
 
 /// The fields that distinguish the rows of a report; an empty one is left out of the report.
@@ -81,7 +82,7 @@ impl Tracked {
 /// Measured bytes that do not have a sequence yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OpenReport {
-    /// The time of the first measurement, in Unix milliseconds.
+    /// The time of its first rows, in Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) rows: BTreeMap<Label, u64>,
     /// Upper limit for its size in a request, in bytes.
@@ -99,6 +100,11 @@ pub(crate) struct SealedReport {
 }
 
 impl SealedReport {
+    /// Returns the rows without the mark of their [`Origin`].
+    pub(crate) fn usage(&self) -> impl Iterator<Item = &(Label, u64)> {
+        self.rows.iter().filter(|row| Origin::marked_by(row).is_none())
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         total(self.rows.iter().map(|(_, bytes)| *bytes))
     }
@@ -141,7 +147,7 @@ pub(crate) struct AgentState {
     /// The lines of those logs. Version 0.2 did not keep them.
     #[serde(skip)]
     pub(crate) seen: BTreeMap<LogId, Seen>,
-    /// For watches with `existing = "recent"`: the time before which lines do not count.
+    /// For each watch of usage logs, its start. With `existing = "recent"`, also the time before which lines do not count.
     #[serde(skip)]
     pub(crate) cutoffs: BTreeMap<String, u64>,
     /// The counters that have been scraped, by key.
@@ -171,7 +177,7 @@ pub(crate) enum Step {
     Begun(String),
     /// Bytes were measured.
     Measured {
-        /// The time of the measurement.
+        /// A time on the day on which they were written.
         at_ms: u64,
         /// The bytes measured for each label.
         rows: Vec<(Label, u64)>,
@@ -211,7 +217,7 @@ pub(crate) enum Step {
     ForgottenLog(LogId),
     /// The summary of a license usage log's lines was updated.
     Seen(LogId, Seen),
-    /// A watch leaves out lines before this time.
+    /// A watch treats the lines before this time differently.
     Cutoff(String, u64),
     /// A counter was scraped by version 0.4.
     ScrapedV4(String, CounterChangeV4),

@@ -221,15 +221,6 @@ fn an_increase_is_spread_over_the_time_since_the_previous_scrape() {
 }
 
 #[test]
-fn bytes_that_are_too_old_for_their_day_do_not_count_toward_today() {
-    let mut fixture = after_three_days();
-    fixture.now_ms += 5 * 86_400_000;
-    fixture.cluster.too_old = true;
-    fixture.send_all();
-    assert_eq!((fixture.cluster.bytes(), fixture.state().others["a@h"].set_aside_bytes), (0, 72_000));
-}
-
-#[test]
 fn the_state_stops_growing_while_names_come_and_go() {
     let mut fixture = Fixture::new();
     added(&mut fixture, "");

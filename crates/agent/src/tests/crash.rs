@@ -210,6 +210,7 @@ impl World {
         if self.fixture.meter().seal(now, false).is_err() || self.fixture.faults.has_failed() {
             return;
         }
+        self.fixture.meter().backlog.set_answer(None, now);
         // a crash after a failed write: nothing is sent
         let Ok(batch) = self.fixture.meter().begin_sending() else { return };
         self.exchange(&batch, answer_lost);

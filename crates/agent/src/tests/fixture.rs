@@ -294,8 +294,11 @@ impl Fixture {
         let now = self.now_ms;
         self.meter().seal(now, true).expect("sealed");
         for _ in 0..1_000 {
+            // This cluster does not know late usage.
+            self.meter().backlog.set_answer(None, now);
             let mut batch = self.meter().begin_sending().expect("recorded");
             if batch.reports.is_empty() && self.meter().has_answer {
+                self.meter().backlog.set_answer(None, now);
                 batch = self.meter().begin_resending();
             }
             if batch.reports.is_empty() && (self.meter().has_answer || !self.meter().has_reason_to_ask()) {

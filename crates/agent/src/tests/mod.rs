@@ -13,6 +13,7 @@ mod people;
 pub(crate) mod power;
 pub(crate) mod race;
 mod restore;
+mod rotated;
 mod run;
 mod sending;
 mod spool;

@@ -272,8 +272,10 @@ proptest! {
         waits in prop::collection::vec(prop_oneof![Just(0), 0..6_usize, 0..60_usize], 40),
         shifts in any::<bool>(),
         restarts in any::<bool>(),
+        pattern in prop_oneof![Just(""), Just("*.log")],
     ) {
-        let mut fixture = Fixture::new();
+        let mut fixture =
+            Fixture::watching(|logs| vec![WatchSettings { path: text(&logs.join(pattern)), ..Default::default() }]);
         race(&mut fixture, waits.into_iter().cycle().zip(changes(&rounds, shifts)), restarts);
         prop_assert_eq!(fixture.finish(), rounds.iter().map(|(length, _)| *length as u64).sum::<u64>());
     }

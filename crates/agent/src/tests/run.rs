@@ -73,18 +73,6 @@ fn write(folder: &Path, length: usize) {
 }
 
 #[tokio::test]
-async fn a_single_run_detects_a_restore_even_without_new_data() {
-    let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
-    write(folder.path(), 100);
-    node.agent(&folder).once().await.expect("counted");
-    assert_eq!(node.cluster().bytes(), 100);
-    node.restore(0);
-    node.agent(&folder).once().await.expect("counted again");
-    let cluster = node.cluster();
-    assert_eq!((cluster.bytes(), cluster.accepted.len()), (100, 1));
-}
-
-#[tokio::test]
 async fn an_agent_that_runs_once_succeeds_although_kept_reports_are_refused() -> Result<(), AgentError> {
     let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
     for length in [100, 20] {

@@ -1,9 +1,9 @@
-//! Tests of reports whose sequences were used before: by a lost request, or by another copy of the agent's state.
+//! Tests of reports whose sequences were used before by another copy of the agent's state.
 
 use std::fs;
 use std::path::PathBuf;
 
-use quartermaster_client::{ClientError, Delivery};
+use quartermaster_client::ClientError;
 
 use crate::meter::MeasureResult;
 use crate::tests::fixture::{Fixture, bytes};
@@ -28,14 +28,6 @@ impl Fixture {
         fs::remove_dir_all(self.state_dir()).expect("deleted");
         fs::rename(copy, self.state_dir()).expect("renamed");
         self.restart();
-    }
-
-    /// Sends one request and loses the answer.
-    fn send_in_vain(&mut self) {
-        let now = self.now_ms;
-        self.meter().seal(now, true).expect("sealed");
-        let batch = self.meter().begin_sending().expect("recorded");
-        self.cluster.take(&batch.reports);
     }
 }
 
@@ -70,36 +62,6 @@ fn an_agent_restored_from_a_snapshot_reports_what_is_new() {
     assert_eq!(fixture.cluster.epochs(), 2);
     fixture.append("b.log", &bytes(5));
     assert_eq!((fixture.finish(), fixture.cluster.epochs()), (1_375, 2));
-}
-
-#[test]
-fn a_report_whose_answer_was_lost_counts_once_also_after_a_crash() {
-    for restart in [false, true] {
-        let mut fixture = Fixture::new();
-        fixture.append("a.log", &bytes(100));
-        while fixture.measure() != MeasureResult::All {}
-        fixture.send_in_vain();
-        if restart {
-            fixture.restart();
-        }
-        fixture.append("a.log", &bytes(10));
-        assert_eq!((fixture.finish(), fixture.cluster.epochs()), (110, 1));
-    }
-}
-
-#[test]
-fn a_request_that_was_repeated_may_be_its_own_duplicate() {
-    let mut fixture = Fixture::new();
-    fixture.append("a.log", &bytes(100));
-    while fixture.measure() != MeasureResult::All {}
-    let now = fixture.now_ms;
-    fixture.meter().seal(now, true).expect("sealed");
-    let batch = fixture.meter().begin_sending().expect("recorded");
-    fixture.cluster.take(&batch.reports);
-    let answer = Delivery { repeated: true, ..fixture.cluster.take(&batch.reports) };
-    assert_eq!(answer.response.results[0].status, "duplicate");
-    fixture.meter().handle_response(&batch, &answer, now).expect("settled");
-    assert_eq!((fixture.finish(), fixture.cluster.epochs()), (100, 1));
 }
 
 #[test]

@@ -51,19 +51,6 @@ fn a_renamed_file_is_followed_within_the_watch_and_out_of_it() {
 }
 
 #[test]
-fn a_rotated_copy_adds_only_its_uncounted_bytes() {
-    for mut fixture in [Fixture::new(), only_app_log()] {
-        fixture.append("app.log", &bytes(100));
-        fixture.measure();
-        fixture.append("app.log", &bytes(30));
-        fs::copy(fixture.log("app.log"), fixture.log("app.log.1")).expect("copied");
-        fixture.cut("app.log");
-        fixture.append("app.log", &bytes(400));
-        assert_eq!(fixture.finish(), 530);
-    }
-}
-
-#[test]
 fn a_copy_that_is_seen_before_its_original_is_cut_off_does_not_count_twice() {
     let mut fixture = Fixture::new();
     fixture.append("app.log", &bytes(100));

@@ -82,7 +82,7 @@ struct Run {
     settings: AgentSettings,
 }
 
-const STATUS: [Field; 10] = [
+const STATUS: [Field; 11] = [
     ("Slave", "/slave", Kind::Plain),
     ("Epoch", "/epoch", Kind::Plain),
     ("Next sequence", "/next_sequence", Kind::Plain),
@@ -93,6 +93,7 @@ const STATUS: [Field; 10] = [
     ("Bytes set aside", "/set_aside_bytes", Kind::Bytes),
     ("Reports retained for resending", "/kept_reports", Kind::Plain),
     ("Bytes retained for resending", "/kept_bytes", Kind::Bytes),
+    ("Old content left out", "/left_out_bytes", Kind::Bytes),
 ];
 
 /// Further lines of the table. They are not in [`STATUS`], which defines the columns of the CSV output.

@@ -54,7 +54,7 @@ pub(crate) struct Host {
     process: Option<Process>,
     token: String,
     random: Rng,
-    folder: TempDir,
+    pub(crate) folder: TempDir,
 }
 
 pub(crate) fn paused_runtime() -> Runtime {

@@ -9,6 +9,7 @@ mod host;
 mod invariants;
 mod logs;
 mod machine;
+mod scenarios;
 mod shipper;
 mod site;
 

@@ -22,6 +22,7 @@ use reading::{Reading, Terms};
 use crate::config::{Existing, Watch};
 use crate::files::watched;
 use crate::scan::walk::{FoundFile, Walk, walk};
+use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, LogId, Step};
 
 /// Lines up to this age can always be assigned to their own day, because the cluster accepts reports for three days
@@ -52,7 +53,7 @@ fn key(watch: &Watch) -> String {
 
 /// Returns true if this is a watch's first scan, and what its logs hold does not count.
 fn skips(state: &AgentState, watch: &Watch) -> bool {
-    (state.after_loss || watch.existing == Existing::Skip) && !state.scanned_watches.contains(&key(watch))
+    (state.after_loss || watch.existing == Some(Existing::Skip)) && !state.scanned_watches.contains(&key(watch))
 }
 
 impl UsageLogs {
@@ -79,7 +80,9 @@ impl UsageLogs {
                 let Some(file) = file else { return Ok(None) };
                 let skips = skips(state, watch);
                 let cutoff_ms = cutoff(state, watch, now_ms).unwrap_or(0);
-                reading.read(&file, Terms { skips, cutoff_ms, is_main: present.insert(file.id) })
+                let started_ms = start(state, watch, now_ms).unwrap_or(0);
+                let existing = if watch.existing.is_some() { Origin::Requested } else { Origin::Existing };
+                reading.read(&file, Terms { skips, cutoff_ms, started_ms, existing, is_main: present.insert(file.id) })
             });
             let problem = read.map_or_else(|error| Some(error.to_string()), |remark| remark.map(str::to_owned));
             problems.extend(problem.map(|why| (found.path, why)));
@@ -95,6 +98,8 @@ impl UsageLogs {
         let mut steps = reading.finish();
         let new = self.watches.iter().filter(|watch| !state.cutoffs.contains_key(&key(watch)));
         steps.extend(new.filter_map(|watch| Some(Step::Cutoff(key(watch), cutoff(state, watch, now_ms)?))));
+        let new = self.watches.iter().filter(|watch| !state.cutoffs.contains_key(&start_key(watch)));
+        steps.extend(new.filter_map(|watch| Some(Step::Cutoff(start_key(watch), start(state, watch, now_ms)?))));
         if !more {
             let begun = self.watches.iter().map(key);
             steps.extend(begun.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
@@ -115,8 +120,18 @@ impl UsageLogs {
 
 /// Returns the time before which lines are skipped. It is fixed when the watch starts, so a later backlog still counts.
 fn cutoff(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
-    let begins = watch.existing == Existing::Recent && !state.scanned_watches.contains(&key(watch));
+    let begins = watch.existing == Some(Existing::Recent) && !state.scanned_watches.contains(&key(watch));
     state.cutoffs.get(&key(watch)).copied().or_else(|| begins.then(|| now_ms.saturating_sub(RECENT_MS)))
+}
+
+fn start_key(watch: &Watch) -> String {
+    format!("start of {}", key(watch))
+}
+
+/// Returns the time at which a watch started, unless that was under an older version.
+fn start(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
+    let begins = !state.scanned_watches.contains(&key(watch));
+    state.cutoffs.get(&start_key(watch)).copied().or(begins.then_some(now_ms))
 }
 
 /// Forgets the oldest logs that no longer exist, if there are too many.

@@ -9,14 +9,13 @@ use quartermaster_core::codec;
 use super::line::Line;
 use super::log_file::{CHUNK_BYTES, LogFile, id_of, tail};
 use super::sums::Sums;
+use crate::dating::FINAL_AGE_MS;
+use crate::spool::origin::Origin;
 use crate::spool::seen::{Seen, Stamped};
 use crate::spool::state::{AgentState, LogId, LogPosition, Step};
 
 /// Maximum bytes read between two writes to the spool.
 const MAX_SCAN_BYTES: u64 = 256 << 20;
-/// Lines older than this count on the current day in any case, because the cluster closes a license day after three
-/// days. They are reported together, without a time.
-const OLD_MS: u64 = 5 * 24 * 3_600_000;
 /// Maximum time by which a line may precede the previous one, since threads can log out of order.
 const JITTER_MS: u64 = 1_000;
 /// Maximum number of searches for a line per file and pass, so that an unsorted file cannot slow the pass down.
@@ -29,6 +28,10 @@ pub(super) struct Terms {
     pub(super) skips: bool,
     /// Lines before this time do not count.
     pub(super) cutoff_ms: u64,
+    /// Lines before this time predate the watch.
+    pub(super) started_ms: u64,
+    /// The origin of those lines.
+    pub(super) existing: Origin,
     /// True if this file stands for its log, if several begin alike.
     pub(super) is_main: bool,
 }
@@ -186,6 +189,7 @@ impl<'a> Reading<'a> {
         cursor.was_new = !cursor.others.iter().any(|other| other.has(line));
         cursor.seen.add(line);
         let at_ms = at_ms.unwrap_or(self.now_ms);
+        let final_ms = self.now_ms.saturating_sub(FINAL_AGE_MS);
         if !cursor.was_new {
             self.known.add(bytes);
         } else if offset < cursor.counts_from {
@@ -194,11 +198,14 @@ impl<'a> Reading<'a> {
             }
         } else if at_ms < cursor.terms.cutoff_ms.min(self.now_ms.saturating_sub(super::RECENT_MS)) {
             self.left_out.add(bytes);
-        } else if self.now_ms.saturating_sub(at_ms) > OLD_MS {
+        } else if at_ms >= cursor.terms.started_ms {
+            self.sums.add(number, Origin::Watched, Some(at_ms), bytes);
+        } else if at_ms < final_ms && cursor.terms.existing == Origin::Requested {
             self.old.add(bytes);
-            self.sums.add(number, None, bytes);
+            self.sums.add(number, Origin::Requested, None, bytes);
         } else {
-            self.sums.add(number, Some(at_ms), bytes);
+            // Lines that will certainly be left out share one report.
+            self.sums.add(number, cursor.terms.existing, Some(at_ms.max(final_ms)), bytes);
         }
     }
 
@@ -226,8 +233,7 @@ impl<'a> Reading<'a> {
             tracing::error!(lines = self.malformed, "skipped malformed lines in license usage logs");
         }
         if let Tally(lines @ 1.., bytes) = self.old {
-            let effect =
-                "they count as today's usage; to avoid that, set existing = \"recent\" or \"skip\" on the first run";
+            let effect = "they count as today's usage; to avoid that, omit the setting `existing` on the first run";
             tracing::warn!(
                 lines,
                 bytes,

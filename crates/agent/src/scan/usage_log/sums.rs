@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::line;
+use crate::dating::SLOT_MS;
 use crate::scan::result::weight;
-use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS, SLOT_MS};
+use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS};
+use crate::spool::origin::Origin;
 use crate::spool::seen::hash;
 use crate::spool::state::{Label, Step};
 
@@ -18,8 +20,8 @@ pub(super) struct Sums {
     numbers: HashMap<Vec<u8>, Option<(usize, u64)>>,
     /// The indexer and label of each series.
     series: Vec<(String, Label)>,
-    /// Bytes and latest time by series and quarter of an hour; 0 for old lines.
-    sums: HashMap<(usize, u64), (u64, u64)>,
+    /// Bytes and latest time by series, origin and quarter of an hour; 0 for old lines.
+    sums: HashMap<(usize, Origin, u64), (u64, u64)>,
     /// Upper limit for the size of the rows in requests, in bytes.
     pub(super) weight: u64,
 }
@@ -40,9 +42,9 @@ impl Sums {
     }
 
     /// Counts bytes at a time, or on the current day.
-    pub(super) fn add(&mut self, number: usize, at_ms: Option<u64>, bytes: u64) {
+    pub(super) fn add(&mut self, number: usize, origin: Origin, at_ms: Option<u64>, bytes: u64) {
         let at_ms = at_ms.unwrap_or(0);
-        let (sum, latest_ms) = self.sums.entry((number, at_ms / SLOT_MS)).or_insert_with(|| {
+        let (sum, latest_ms) = self.sums.entry((number, origin, at_ms / SLOT_MS)).or_insert_with(|| {
             self.weight += weight(&self.series[number].1, u64::MAX);
             (0, 0)
         });
@@ -53,18 +55,20 @@ impl Sums {
     /// Returns the steps that report what was read: a report for each indexer and quarter of an hour, or several if it
     /// would be too large.
     pub(super) fn steps(self) -> Vec<Step> {
-        let mut reports: BTreeMap<(&String, u64), Report<'_>> = BTreeMap::new();
-        for ((number, slot), (bytes, latest_ms)) in &self.sums {
+        let mut reports: BTreeMap<(&String, Origin, u64), Report<'_>> = BTreeMap::new();
+        for ((number, origin, slot), (bytes, latest_ms)) in &self.sums {
             let (indexer, label) = &self.series[*number];
-            let (at_ms, rows) = reports.entry((indexer, *slot)).or_default();
+            let (at_ms, rows) = reports.entry((indexer, *origin, *slot)).or_default();
             *at_ms = if *slot == 0 { 0 } else { (*latest_ms).max(*at_ms) };
             let sum = rows.entry(label).or_default();
             *sum = sum.saturating_add(*bytes);
         }
         let mut steps = Vec::new();
-        for ((indexer, _), (at_ms, rows)) in reports {
+        for ((indexer, origin, _), (at_ms, rows)) in reports {
             let mut report = |rows: &mut Vec<(Label, u64)>, weight| {
-                for step in [Step::Measured { at_ms, rows: std::mem::take(rows), weight }, Step::Sealed { at_ms }] {
+                for step in
+                    [Step::Measured { at_ms, rows: origin.mark(std::mem::take(rows)), weight }, Step::Sealed { at_ms }]
+                {
                     steps.push(Step::For { slave: indexer.clone(), step: Box::new(step) });
                 }
             };

@@ -9,8 +9,8 @@ use std::time::Instant;
 use chrono::{DateTime, FixedOffset};
 
 use crate::config::{AgentSettings, Existing, WatchFormat, WatchSettings};
+use crate::dating::SLOT_MS;
 use crate::meter::MeasureResult;
-use crate::scan::SLOT_MS;
 use crate::tests::fixture::{Fixture, text};
 
 const LOG: &str = "license_usage.log";

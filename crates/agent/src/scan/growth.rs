@@ -1,0 +1,98 @@
+//! Derives from a file's times when its new bytes can have been written.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use crate::dating::Usage;
+use crate::files::file::Stamp;
+use crate::files::watched;
+use crate::scan::names::names_before_rotation;
+use crate::scan::walk::FoundFile;
+use crate::spool::origin::Origin;
+use crate::spool::state::Label;
+
+/// Maximum time that copying a log takes. A file that was written for longer is a log of its own.
+const MAX_COPY_MS: u64 = 600_000;
+
+/// The new bytes of one file.
+#[derive(Debug)]
+pub(crate) struct NewBytes {
+    pub(super) usage: Usage,
+    /// The log that they were written to, if they begin at its first byte.
+    starts: Option<PathBuf>,
+    /// The log that the file is a rotated copy of.
+    copy_of: Option<PathBuf>,
+}
+
+impl NewBytes {
+    /// Returns bytes that were written between the previous scan and the file's last modification. Without such a scan,
+    /// they predate the watch.
+    pub(super) fn new(label: Label, bytes: u64, stamp: Stamp, scanned_ms: Option<u64>, now_ms: u64) -> NewBytes {
+        let to_ms = stamp.modified_ms().max(scanned_ms.unwrap_or(0)).min(now_ms);
+        let from_ms = scanned_ms.unwrap_or(to_ms).min(to_ms);
+        let origin = if scanned_ms.is_some() { Origin::Watched } else { Origin::Existing };
+        NewBytes { usage: Usage { owner: None, origin, label, bytes, from_ms, to_ms }, starts: None, copy_of: None }
+    }
+
+    /// Adds what the creation time of a new file shows. `is_whole` is false if the file continues known content.
+    pub(super) fn in_new_file(mut self, found: &FoundFile, is_whole: bool) -> NewBytes {
+        // A copy is younger than its content, so only the creation of its log is a limit.
+        let (log, created_ms) = match copied_log(found) {
+            Some((log, created_ms)) => (self.copy_of.insert(log).clone(), Some(created_ms)),
+            None => (found.path.clone(), found.stamp.created_ms()),
+        };
+
+        // A file that was modified before its creation has been restored or moved here.
+        if let Some(created_ms) = created_ms.filter(|created_ms| *created_ms <= self.usage.to_ms)
+            && (self.usage.origin == Origin::Existing || (is_whole && created_ms > self.usage.from_ms))
+        {
+            self.usage.from_ms = created_ms;
+        }
+        self.starts = is_whole.then_some(log);
+        self
+    }
+}
+
+/// Returns the path and creation time of the log that `copytruncate` has copied to this file. Renaming, in contrast,
+/// leaves a file that is older than the current log.
+fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
+    let copied_ms = found.stamp.created_ms()?;
+    if found.stamp.modified_ms().saturating_sub(copied_ms) > MAX_COPY_MS {
+        return None;
+    }
+
+    // The copy may be in a subdirectory, as with logrotate's `olddir`.
+    let names = names_before_rotation(found.path.file_name()?);
+    let directories = found.path.ancestors().skip(1).take(2);
+    let nearby = directories.flat_map(|directory| names.iter().map(|name| directory.join(name)));
+    let (about, log) = found
+        .rotated_from
+        .clone()
+        .into_iter()
+        .chain(nearby)
+        .find_map(|log| Some((watched::metadata(&log).ok()?, log)))?;
+
+    // The log was truncated after it was copied.
+    let stamp = Stamp::from_metadata(&about);
+    let created_ms = stamp.created_ms()?;
+    (created_ms < copied_ms && !found.stamp.is_written_after(&stamp)).then_some((log, created_ms))
+}
+
+/// Returns the usage of a scan. Content that follows a `copytruncate` is no older than that copy.
+pub(super) fn usage(all: Vec<NewBytes>) -> Vec<Usage> {
+    let mut truncations: BTreeMap<PathBuf, BTreeSet<u64>> = BTreeMap::new();
+    for new in &all {
+        if let Some(log) = &new.copy_of {
+            truncations.entry(log.clone()).or_default().insert(new.usage.to_ms);
+        }
+    }
+
+    let narrow = |NewBytes { mut usage, starts, copy_of }| {
+        let before_ms = if copy_of.is_some() { usage.to_ms } else { usage.to_ms + 1 };
+        if let Some(at_ms) = starts.and_then(|log| truncations.get(&log)?.range(..before_ms).next_back()) {
+            usage.from_ms = usage.from_ms.max(*at_ms);
+        }
+        usage
+    };
+    all.into_iter().map(narrow).collect()
+}

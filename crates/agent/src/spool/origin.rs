@@ -1,0 +1,38 @@
+//! Marks the reports whose bytes were written before their watch began.
+//!
+//! The mark is a row without bytes, which is not sent. It stays with its report through every change of the spool, and
+//! older versions can still read that.
+
+use crate::spool::state::Label;
+
+/// Determines what happens to a report whose day is final.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Origin {
+    /// The bytes predate their watch. They are left out.
+    Existing,
+    /// The bytes predate a watch that has an explicit `existing` setting. They count toward the current day.
+    Requested,
+    /// The bytes were written under a watch. They become late usage.
+    Watched,
+}
+
+const MARKS: [(Origin, &str); 2] =
+    [(Origin::Existing, "(existing content)"), (Origin::Requested, "(requested content)")];
+
+impl Origin {
+    pub(crate) fn of(rows: &[(Label, u64)]) -> Origin {
+        rows.iter().find_map(Origin::marked_by).unwrap_or(Origin::Watched)
+    }
+
+    pub(crate) fn marked_by((label, bytes): &(Label, u64)) -> Option<Origin> {
+        MARKS.iter().find(|(_, source)| *bytes == 0 && label.source == *source).map(|(origin, _)| *origin)
+    }
+
+    /// Returns the rows with this origin's mark.
+    pub(crate) fn mark(self, mut rows: Vec<(Label, u64)>) -> Vec<(Label, u64)> {
+        if let Some((_, source)) = MARKS.iter().find(|(origin, _)| *origin == self) {
+            rows.push((Label { source: (*source).to_owned(), ..Label::default() }, 0));
+        }
+        rows
+    }
+}

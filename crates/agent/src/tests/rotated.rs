@@ -1,0 +1,57 @@
+//! Tests of the rotated names that a watch covers.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use crate::config::WatchSettings;
+use crate::tests::fixture::{Fixture, bytes, text};
+
+fn watching(patterns: &[&str]) -> Fixture {
+    let exclude = Some(vec!["debug.log".to_owned(), "*.9".to_owned()]);
+    Fixture::watching(|logs| {
+        let watch =
+            |pattern| WatchSettings { path: text(&logs.join(pattern)), exclude: exclude.clone(), ..Default::default() };
+        patterns.iter().map(watch).collect()
+    })
+}
+
+#[test]
+fn a_rotated_file_counts_for_its_log_unless_it_is_excluded_or_has_its_own_watch() {
+    let mut fixture = watching(&["*.log", "own.log.1", "directory"]);
+    fs::create_dir(fixture.log("directory")).unwrap();
+    for name in ["app.log.1", "app.log-20261125", "app.log.9", "debug.log.1", "own.log.1", "directory.1"] {
+        fixture.append(name, &bytes(100));
+    }
+    fixture.finish();
+    assert_eq!(fixture.cluster.by_source(), BTreeMap::from([("app.log".into(), 200), ("own.log.1".into(), 100)]));
+}
+
+#[test]
+fn an_upgrade_counts_only_the_rotated_files_that_were_written_since_the_last_run() {
+    let mut fixture = watching(&["*.log"]);
+    fixture.append("app.log", &bytes(100));
+    fixture.finish();
+    fixture.kill();
+
+    // An older version leaves no such file, and does not track the rotated files that it has not seen being renamed.
+    fs::remove_file(fixture.state_dir().join("scanned")).unwrap();
+    fixture.append("app.log.2", &bytes(5_000));
+    fixture.make_old("app.log.2");
+    fixture.append("app.log.1", &bytes(70));
+    fixture.restart();
+    assert_eq!(fixture.finish(), 170);
+}
+
+#[test]
+fn a_copy_in_an_unwatched_directory_is_found_in_the_inode_of_the_previous_copy() {
+    let mut fixture = watching(&["*.log"]);
+    for round in 1..=3 {
+        fixture.append("app.log", &bytes(100));
+        fixture.measure();
+        fixture.append("app.log", &bytes(50));
+        fixture.copy("app.log", "old/app.log.1");
+        fixture.cut("app.log");
+        fixture.restart();
+        assert_eq!(fixture.finish(), round * 150);
+    }
+}
