@@ -125,21 +125,25 @@ impl Meter {
         let Some(mut resending) = self.resending.take_if(|_| delivery.cluster.is_some()) else {
             return Ok(ResponseOutcome::Retry);
         };
-        let mut counted = Vec::new();
+        let mut done = Vec::new();
         let mut too_old = 0;
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
         for ((kept, report), result) in resending.left.iter().zip(&batch.reports).zip(&delivery.response.results) {
             match verdict(result, report, false) {
-                Verdict::Counted => counted.push(kept.clone()),
+                Verdict::Counted => done.push(kept.clone()),
                 Verdict::TooOld if batch.late_usage == LateUsage::Unavailable => too_old += 1,
-                Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {}
+                Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {
+                    if batch.lists_refusals() {
+                        done.push(kept.clone());
+                    }
+                }
                 Verdict::TooOld | Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
                     *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
                     resending.refused.push(kept.clone());
                 }
             }
         }
-        self.keep(delivery.cluster.as_ref(), counted, now_ms);
+        self.keep(delivery.cluster.as_ref(), done, now_ms);
         if too_old > 0 {
             tracing::warn!(reports = too_old, "the restored cluster rejected reports that are too old");
         }

@@ -51,6 +51,14 @@ pub(crate) struct Batch {
     pub(crate) left: Arc<LeftClusters>,
 }
 
+impl Batch {
+    /// Returns true if a refused report appears on a statement. A restore can lose that entry, so the report must be kept
+    /// like one that was counted.
+    pub(super) const fn lists_refusals(&self) -> bool {
+        !self.backlog.is_empty()
+    }
+}
+
 /// The result of processing the cluster's response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ResponseOutcome {
@@ -195,6 +203,9 @@ impl Meter {
                     }
                 },
                 Verdict::SetAside if self.set_aside(report, result)? => {
+                    if batch.lists_refusals() {
+                        kept.extend(self.to_keep(owner, report, now_ms));
+                    }
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {
