@@ -9,7 +9,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 98;
+pub(crate) const EVENTS: usize = 99;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
