@@ -132,6 +132,21 @@ async fn a_day_is_final_again_once_the_right_account_has_sent_its_report() {
 }
 
 #[tokio::test]
+async fn an_adjustment_settles_the_refusals_of_its_own_pool_and_day() {
+    let estate = after_holiday().await;
+    estate.reporter("shop", Some("shop@*")).await;
+    submit(&estate, "shop", json!({"report": report(2, START, 20)})).await;
+
+    let steps = [("2026-11-22", Some("web"), false), ("2026-11-23", None, false), ("2026-11-22", None, true)];
+    for (day, pool, is_final) in steps {
+        assert_eq!(adjust(&estate, "admin", json!({"day": day, "pool": pool, "bytes": 0})).await, 204);
+        assert_eq!(statement(&estate).await["volume_coverage"]["final"], is_final);
+    }
+    assert_eq!(statement(&estate).await["used_bytes"], 10);
+    assert!(attention(&estate).await.is_empty());
+}
+
+#[tokio::test]
 async fn late_usage_goes_to_its_local_day_and_to_the_pool_of_that_day() {
     let estate = after_holiday().await;
     estate.ask(204, "DELETE pools/web", json!({})).await;

@@ -1,7 +1,7 @@
 //! `usage adjust`: corrects the usage of a day.
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Date, NewAdjustment, UsageAdjustment};
+use quartermaster_client::types::{Date, NewAdjustment, Statement, UsageAdjustment};
 use quartermaster_client::{Client, ClientError, Period, StatementScope};
 use quartermaster_types::quantity::{self, human};
 
@@ -14,7 +14,8 @@ Examples:
   quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
 
---reason is required. An adjustment replaces the previous one for the same day, pool and index.";
+--reason is required. An adjustment replaces the previous one for the same day, pool and index.
+It also settles the late usage that was refused for that day and pool.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("change").required(true), group = ArgGroup::new("whose").required(true))]
@@ -57,8 +58,15 @@ impl Adjust {
         adjustment.index = self.index;
 
         let client = context.client.connect()?;
-        let before = replaced_by(&client, &adjustment).await?;
+        let statement = statement_of(&client, self.day).await?;
+        let before = statement.as_ref().and_then(|statement| replaced_by(statement, &adjustment));
         client.adjust_usage(&adjustment).await?;
+
+        for refused in statement.iter().flat_map(|statement| &statement.excluded_adjustments) {
+            if refused.late && refused.pool == adjustment.pool {
+                context.out.say(&format!("settled refused usage of {} ({})", refused.change(), plain(&refused.reason)));
+            }
+        }
 
         let done = match (before.as_deref(), bytes) {
             (Some([]), 0) => "there was no adjustment to remove".to_owned(),
@@ -75,19 +83,22 @@ impl Adjust {
     }
 }
 
-/// Returns the adjustments that a new one replaces, or `None` if the caller cannot read them.
-async fn replaced_by(client: &Client, new: &NewAdjustment) -> Result<Option<Vec<UsageAdjustment>>, Failure> {
-    let statement = match client.statement(Period::Between(new.day, new.day), &StatementScope::All, None).await {
+/// Returns a day's statement, or `None` if the caller cannot read it.
+async fn statement_of(client: &Client, day: Date) -> Result<Option<Statement>, Failure> {
+    match client.statement(Period::Between(day, day), &StatementScope::All, None).await {
         // If the day is invalid or the node is too old, the adjustment itself gets the more helpful error.
-        Err(ClientError::Refused { status: 400 | 403 | 404, .. }) => return Ok(None),
-        other => other?,
-    };
+        Err(ClientError::Refused { status: 400 | 403 | 404, .. }) => Ok(None),
+        other => Ok(Some(other?)),
+    }
+}
 
-    let mut replaced = statement.adjustments;
+/// Returns the adjustments that a new one replaces, or `None` if the statement does not show their pool.
+fn replaced_by(statement: &Statement, new: &NewAdjustment) -> Option<Vec<UsageAdjustment>> {
+    let mut replaced = statement.adjustments.clone();
     replaced.retain(|old| !old.late && old.pool == new.pool && old.index == new.index);
     // The owner of a pool gets a statement without the other pools.
     let is_visible = !replaced.is_empty() || statement.pools.iter().any(|pool| pool.name == new.pool);
-    Ok(is_visible.then_some(replaced))
+    is_visible.then_some(replaced)
 }
 
 /// Formats a volume, and the reported one if an adjustment has changed it.

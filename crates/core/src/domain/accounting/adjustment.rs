@@ -153,6 +153,8 @@ fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<
 }
 
 pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment>) {
+    late_usage::settle(state, adjustment.target.day, adjustment.target.pool);
+
     if adjustment.bytes == 0 {
         state.accounting.adjustments.remove(&adjustment.target);
     } else {

@@ -1,7 +1,7 @@
 //! Usage that arrived after its day had become final (since rules version 10).
 //!
 //! Like an [adjustment](super::adjustment), it is stored beside the reported totals, but it accumulates. A refused report
-//! is kept until it is counted, so that its day does not look complete.
+//! is kept until it is counted or an operator adjusts its pool and day, so that the day does not look complete.
 
 use serde::{Deserialize, Serialize};
 
@@ -217,6 +217,15 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
             state.accounting.late_usage.refuse(event, reason, now);
         }
         ReportStatus::Refused(_) | ReportStatus::Accepted | ReportStatus::Duplicate => {}
+    }
+}
+
+/// Drops the refusals of a pool on a day. Without this, any reporter could keep a day unknown forever.
+pub(super) fn settle(state: &mut State, day: Day, pool: Option<PoolUid>) {
+    let of_pool = refused(state, day, day).filter(|refused| refused.pool == pool);
+    let fingerprints: Vec<u64> = of_pool.map(|refused| refused.fingerprint).collect();
+    for fingerprint in fingerprints {
+        state.accounting.late_usage.remove_refusal((day, fingerprint));
     }
 }
 
