@@ -62,34 +62,82 @@ pub struct Conditional {
 impl<'a> Object<'a> {
     /// Returns the object that a command changes, if that object has a version.
     #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "most commands edit nothing")]
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
-        Some(match command {
-            Command::EditPool(edit) => Object::Pool(&edit.pool),
-            Command::DeletePool { pool } => Object::Pool(pool),
-            Command::EditSlave(edit) => Object::Slave(&edit.slave),
-            Command::ForgetSlave { slave } => Object::Slave(slave),
-            Command::User(
-                UserCommand::EditUser { name, .. }
-                | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. })
-                | UserCommand::DeleteUser { name },
-            ) => Object::User(name),
-            Command::User(UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name }) => Object::Role(name),
-            Command::User(
-                UserCommand::PutUserGroup { name, .. }
-                | UserCommand::EditUserGroup { name, .. }
-                | UserCommand::Oidc(OidcCommand::SetLinks { group: name, .. })
-                | UserCommand::DeleteUserGroup { name },
-            ) => Object::UserGroup(name),
-            Command::Seat(
-                SeatCommand::SetRules { seat_type, .. }
-                | SeatCommand::Reserve { seat_type, .. }
-                | SeatCommand::Bind { seat_type, .. }
-                | SeatCommand::Unbind { seat_type },
-            ) => Object::SeatType(seat_type),
-            Command::ChangeSettings { .. } | Command::SetPolicy { .. } => Object::Settings,
-            _other => return None,
-        })
+        match command {
+            Command::EditPool(edit) => Some(Object::Pool(&edit.pool)),
+            Command::DeletePool { pool } => Some(Object::Pool(pool)),
+            Command::EditSlave(edit) => Some(Object::Slave(&edit.slave)),
+            Command::ForgetSlave { slave } => Some(Object::Slave(slave)),
+            Command::User(command) => Object::of_user_command(command),
+            Command::Seat(command) => Object::of_seat_command(command),
+            Command::ChangeSettings { .. } | Command::SetPolicy { .. } => Some(Object::Settings),
+            Command::InitCluster(_)
+            | Command::AdoptRules { .. }
+            | Command::TrustKey(_)
+            | Command::DistrustKey { .. }
+            | Command::InstallLicense { .. }
+            | Command::RemoveLicense { .. }
+            | Command::GrantBuiltin { .. }
+            | Command::ActivateGroup { .. }
+            | Command::CreatePool(_)
+            | Command::ReportUsage { .. }
+            | Command::Ticket(_)
+            | Command::Node(_)
+            | Command::Mark
+            | Command::Job(_)
+            | Command::ReplaceLicense(_)
+            | Command::StartGrant(_)
+            | Command::RevokeLicense { .. }
+            | Command::UpgradeRules { .. }
+            | Command::SetTime(_)
+            | Command::Backup(_)
+            | Command::RestoreCluster(_)
+            | Command::Conditional(_)
+            | Command::MoveSlaves(_)
+            | Command::Source(_)
+            | Command::Gate(_)
+            | Command::AdjustUsage(_)
+            | Command::ReportLateUsage { .. } => None,
+        }
+    }
+
+    fn of_user_command(command: &'a UserCommand) -> Option<Object<'a>> {
+        match command {
+            UserCommand::EditUser { name, .. }
+            | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. })
+            | UserCommand::DeleteUser { name } => Some(Object::User(name)),
+            UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name } => Some(Object::Role(name)),
+            UserCommand::PutUserGroup { name, .. }
+            | UserCommand::EditUserGroup { name, .. }
+            | UserCommand::Oidc(OidcCommand::SetLinks { group: name, .. })
+            | UserCommand::DeleteUserGroup { name } => Some(Object::UserGroup(name)),
+            UserCommand::CreateUser { .. }
+            | UserCommand::ChangePassword { .. }
+            | UserCommand::CreateToken { .. }
+            | UserCommand::RevokeToken { .. }
+            | UserCommand::LockOut { .. }
+            | UserCommand::UnlockUser { .. }
+            | UserCommand::ResetAdmin { .. }
+            | UserCommand::RecordTokenUse { .. }
+            | UserCommand::Oidc(OidcCommand::SignIn(_) | OidcCommand::Attach { .. } | OidcCommand::MovePeople { .. }) => {
+                None
+            }
+        }
+    }
+
+    fn of_seat_command(command: &'a SeatCommand) -> Option<Object<'a>> {
+        match command {
+            SeatCommand::SetRules { seat_type, .. }
+            | SeatCommand::Reserve { seat_type, .. }
+            | SeatCommand::Bind { seat_type, .. }
+            | SeatCommand::Unbind { seat_type } => Some(Object::SeatType(seat_type)),
+            SeatCommand::Checkout { .. }
+            | SeatCommand::Heartbeat { .. }
+            | SeatCommand::Claim { .. }
+            | SeatCommand::Return { .. }
+            | SeatCommand::Release { .. }
+            | SeatCommand::Borrow { .. } => None,
+        }
     }
 
     /// Returns the object's version, or `None` if it does not exist or the rules have no versions.

@@ -6,6 +6,7 @@
 mod docs;
 mod idioms;
 mod imports;
+mod recipes;
 mod source;
 mod style;
 mod tour;
