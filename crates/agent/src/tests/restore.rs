@@ -85,9 +85,12 @@ fn kept_reports_are_deleted_after_a_backup_or_four_days() {
     fixture.report(3);
     assert_eq!(fixture.kept(), (1, 3));
     fixture.now_ms += 4 * 24 * HOUR_MS;
+    // Without this scan, the new bytes would be spread over four days.
+    fixture.measure();
     fixture.report(4);
     assert_eq!(fixture.kept(), (2, 7), "the day of measuring may be long");
     fixture.now_ms += 3 * HOUR_MS;
+    fixture.measure();
     fixture.report(5);
     assert_eq!(fixture.kept(), (2, 9));
 }

@@ -396,6 +396,7 @@ fn reports_are_small_enough_and_hold_one_quarter_of_an_hour() {
     }
     fixture.measure();
     fixture.now_ms += 15 * 60_000;
+    fixture.measure();
     fixture.append("late.log", b"22");
     fixture.measure();
     let now = fixture.now_ms;
