@@ -147,6 +147,16 @@ async fn an_adjustment_settles_the_refusals_of_its_own_pool_and_day() {
 }
 
 #[tokio::test]
+async fn a_final_statement_warns_of_a_silent_slave_until_it_returns() {
+    let estate = after_holiday().await;
+    let holiday = "statement?from=2026-11-22&to=2026-11-25";
+    assert!(estate.get(holiday).await["notes"].to_string().contains("One slave stopped reporting"));
+
+    submit(&estate, "admin", json!({"report": report(2, START, 20)})).await;
+    assert_eq!(estate.get(holiday).await["notes"], json!([]));
+}
+
+#[tokio::test]
 async fn late_usage_goes_to_its_local_day_and_to_the_pool_of_that_day() {
     let estate = after_holiday().await;
     estate.ask(204, "DELETE pools/web", json!({})).await;

@@ -5,17 +5,22 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::breakdown::{Breakdown, By};
 use quartermaster_core::projection::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
+use quartermaster_system::zone::Zone;
 
-use super::super::period::late_reports_note;
+use super::super::period::{day_of, late_reports_note};
 use super::{Call, Gaps, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
-use crate::native::schema::{Statement, StatementIndex, StatementPool};
+use crate::native::schema::{Date, Statement, StatementIndex, StatementPool};
 use crate::native::views::accounting::{counted_usage, refused_usage, usage_adjustment};
+
+/// A slave that was already silent this many days before a period has probably been retired.
+const RETIRED_AFTER_DAYS: u32 = 31;
 
 pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
     let state = &*call.view().state;
@@ -43,6 +48,9 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
     if !rows.is_empty() || statement.seat_types.is_empty() {
         let mut coverage = gaps.of_volume(period.from);
         coverage.is_final &= statement.excluded_adjustments.is_empty();
+        if coverage.is_final && owned.is_none() {
+            statement.notes.extend(silent_slaves_note(state, period));
+        }
         statement.volume_coverage = Some(coverage);
     }
 
@@ -57,6 +65,25 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
         notes.push(format!("The cost was split among the pools only. {for_seats}"));
     }
     Ok(())
+}
+
+/// Warns that a final period can still change, because a stopped agent submits its backlog when it returns.
+fn silent_slaves_note(state: &State, period: Period) -> Option<String> {
+    if !state.rules.has_late_usage() {
+        return None;
+    }
+
+    let zone = Zone::named(&state.settings.zone);
+    let days = period.from.back(RETIRED_AFTER_DAYS)..period.to;
+    let last_days = state.slaves.values().map(|slave| day_of(Date(zone.local(slave.last_report.into()).date())));
+    let slaves = match last_days.filter(|day| days.contains(day)).count() {
+        0 => return None,
+        1 => "One slave".to_owned(),
+        count => format!("{count} slaves"),
+    };
+    Some(format!(
+        "{slaves} stopped reporting before the period ended, so volume may be missing. See `slave list --state silent`."
+    ))
 }
 
 /// An owner gets only the rows of their current pools, because an earlier pool of the same name may have belonged to
