@@ -339,7 +339,9 @@ fn a_waiting_job_outlives_its_token_and_is_told_about_missing_workers() {
 #[test]
 fn a_resumed_job_waits_while_paused_and_can_be_cancelled() {
     let cluster = with_seats(1, 1, 10_000);
-    let mut job = spawn_seat(&cluster, "run sim --wait 1h", "echo $$ >job; echo $PPID >supervisor; exec sleep 600");
+    // The first suspension comes as early as it can, when the supervisor is not watching the lease yet.
+    let script = "kill -STOP $PPID; echo $$ >job; echo $PPID >supervisor; exec sleep 600";
+    let mut job = spawn_seat(&cluster, "run sim --wait 1h", script);
     let supervisor = rustix::process::Pid::from_raw(wait_for_line(&cluster, "supervisor").parse().unwrap()).unwrap();
     let program = wait_for_line(&cluster, "job");
     let status = || fs::read_to_string(format!("/proc/{program}/status")).unwrap();

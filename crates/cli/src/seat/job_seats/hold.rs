@@ -88,7 +88,9 @@ impl Holder {
             return std::future::pending().await;
         }
 
-        let mut resumed = None;
+        // A job starts on fresh leases, so an old one reveals a suspension before the first check.
+        let is_old = slots.iter().filter_map(|slot| slot.term()).any(|term| term.age.elapsed() > term.length / 2);
+        let mut resumed = is_old.then(Instant::now);
         let mut tick = MAX_TICK;
         let mut since_last_check = Stopwatch::start(&self.client);
         loop {
@@ -101,7 +103,10 @@ impl Holder {
             let mut pause = MAX_TICK;
             for term in slots.iter().filter_map(|slot| slot.term()) {
                 self.warn_of_overuse(&term);
-                if let Some(trouble) = trouble(&term, resumed) {
+                // A suspension can also fall within this check, which is then repeated.
+                if let Some(trouble) = trouble(&term, resumed)
+                    && since_last_check.elapsed() <= 3 * tick
+                {
                     return trouble;
                 }
                 tick = tick.min(term.length / 10);
