@@ -77,7 +77,12 @@ def correct_metrics(metrics: dict[str, Any]) -> None:
 
 
 def correct_defaults(commands: dict[str, Any]) -> None:
-    """Removes the fixed connection limits of versions up to 0.4. They now follow the limit on open files."""
+    """Removes the defaults that are no longer one fixed value."""
+    # These billed old logs on the current day, and stopped jobs that the vendor's server still licensed.
+    commands.get("quartermaster agent", {}).get("Agent settings", {}).get("--existing", {}).pop("default", None)
+    commands.get("quartermaster seat run", {}).get("Options", {}).get("--on-loss", {}).pop("default", None)
+
+    # The connection limits of versions up to 0.4 now follow the limit on open files.
     for flag in ("--connections", "--connections-per-address"):
         commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
