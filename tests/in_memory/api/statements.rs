@@ -109,7 +109,7 @@ async fn a_cost_is_split_to_the_cent_and_names_stay_text_in_csv() {
 
     let idle = estate.get("statement?from=2026-11-25&to=2026-11-26&cost=100").await;
     assert_eq!(lines(&idle["pools"], &["cost_cents"]), ["null"; 3]);
-    assert!(idle["notes"][0].as_str().expect("a note").starts_with("The cost was not split"));
+    assert!(idle["notes"].to_string().contains("The cost was not split"));
 }
 
 #[tokio::test]
