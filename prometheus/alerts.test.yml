@@ -407,9 +407,38 @@ tests:
         alertname: SeatsNearlyGone
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: review }
-            exp_annotations: { summary: 90% of the review seats are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 90% of the review seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim }
-            exp_annotations: { summary: 100% of the sim seats are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 100% of the sim seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+  - name: unused seats that no job can get
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="no_workers"}', values: '10x40' }
+      - { series: 'quartermaster_seats_available{job="quartermaster",cluster="c1",instance="n1",product="no_workers"}', values: '0x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="no_workers"}', values: '4x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="reserved"}', values: '10x40' }
+      - { series: 'quartermaster_seats_available{job="quartermaster",cluster="c1",instance="n1",product="reserved"}', values: '0x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="reserved"}', values: '0x40' }
+      - { series: 'quartermaster_seats_kept{job="quartermaster",cluster="c1",instance="n1",product="reserved"}', values: '10x40' }
+      - { series: 'quartermaster_seats_waiting{job="quartermaster",cluster="c1",instance="n1",product="reserved"}', values: '0x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '10x40' }
+      - { series: 'quartermaster_seats_available{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '0x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '0x40' }
+      - { series: 'quartermaster_seats_kept{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '10x40' }
+      - { series: 'quartermaster_seats_waiting{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '1x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="stale"}', values: '10x40' }
+      - { series: 'quartermaster_seats_available{job="quartermaster",cluster="c1",instance="n1",product="stale"}', values: '0x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="stale"}', values: '0x40' }
+      - { series: 'quartermaster_seats_reading_stale{job="quartermaster",cluster="c1",instance="n1",product="stale"}', values: '1x40' }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: SeatsNearlyGone
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: no_workers }
+            exp_annotations: { summary: 100% of the no_workers seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: queued }
+            exp_annotations: { summary: 100% of the queued seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
   # What a rule of the seat type forbids needs no more seats.
   - name: denied logins
     interval: 1m

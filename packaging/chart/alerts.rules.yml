@@ -24,6 +24,9 @@ groups:
         expr: group by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_info{owner!=""} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
       - record: quartermaster:seats_in_use:ratio
         expr: max by (job, cluster, namespace, service, product) ((quartermaster_seats_in_use + quartermaster_seats_outside or quartermaster_seats_in_use) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, product) (quartermaster_seats_limit and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)
+      # Without a recent reading, a bound type has no available seats, but SeatReadingStale covers that.
+      - record: quartermaster:seats_unavailable:ratio
+        expr: max by (job, cluster, namespace, service, product) ((quartermaster_seats_limit - quartermaster_seats_available) / (quartermaster_seats_limit > 0) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) unless max by (job, cluster, namespace, service, product) (quartermaster_seats_reading_stale and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) == 1
       # These two metrics have their own `cluster` label, which Prometheus only renames if the target has one too.
       - record: quartermaster:shards_in_use:ratio
         expr: max by (job, cluster, namespace, service, shard_type) ((label_replace(bdb_shards_used{exported_cluster=""}, "cluster", "", "", "") or bdb_shards_used) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, shard_type) ((label_replace(license_shards_limit{exported_cluster=""}, "cluster", "", "", "") or license_shards_limit) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)
@@ -166,12 +169,14 @@ groups:
           summary: The agent on {{ $labels.host }} has stopped checking in
           description: Usage on that host is not being counted, and its gate no longer changes.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#agentsilent'
+      # Idle reservations are intended, so a type that has some and no queue is judged by its seats in use. So are
+      # the types of nodes before 0.6.
       - alert: SeatsNearlyGone
-        expr: quartermaster:seats_in_use:ratio >= 0.9
+        expr: (quartermaster:seats_unavailable:ratio >= 0.9 unless max by (job, cluster, namespace, service, product) (quartermaster_seats_kept > 0 and quartermaster_seats_waiting == 0 and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)) or quartermaster:seats_in_use:ratio >= 0.9
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the {{ $labels.product }} seats are in use"
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.product }} seats are unavailable"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatsnearlygone'
       - alert: SeatCheckoutsDenied
         expr: sum by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0

@@ -95,7 +95,7 @@ const LISTS: [(&str, &[&str]); 17] = [
         "seats",
         names!(SeatType:
             product description count used free kept borrowed waiting estimate_ms workers used_workers free_workers
-            can_choose_workers fixed_workers audited audit_threshold_bytes expires
+            can_choose_workers fixed_workers audited audit_threshold_bytes expires available
         ),
     ),
     (

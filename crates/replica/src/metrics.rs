@@ -157,6 +157,7 @@ names! {
     SLAVES = "quartermaster_slaves";
     SEATS_LIMIT = "quartermaster_seats_limit";
     SEATS_IN_USE = "quartermaster_seats_in_use";
+    SEATS_AVAILABLE = "quartermaster_seats_available";
     SEATS_KEPT = "quartermaster_seats_kept";
     SEATS_BORROWED = "quartermaster_seats_borrowed";
     SEATS_WAITING = "quartermaster_seats_waiting";
@@ -324,7 +325,8 @@ pub const ALL: &[Metric] = &[
     Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes of usage reported through this node.", &["stack", "pool"]) },
     scraped(SEATS_LIMIT, "Number of licensed seats.", &["product"]),
     scraped(SEATS_IN_USE, "Number of seats in use.", &["product"]),
-    scraped(SEATS_KEPT, "Number of free seats that are set aside for a specific client.", &["product"]),
+    scraped(SEATS_AVAILABLE, "Number of seats that a job without a reservation could get now.", &["product"]),
+    scraped(SEATS_KEPT, "Number of free seats that are reserved for a user or a group.", &["product"]),
     scraped(SEATS_BORROWED, "Number of seats that are borrowed for offline use.", &["product"]),
     scraped(SEATS_WAITING, "Number of clients queued for a seat.", &["product"]),
     scraped(SEATS_OUTSIDE, "Number of a bound type's seats that are in use outside the queue.", &["product"]),

@@ -79,13 +79,16 @@ def keep_jobs_pending(seat_type: str) -> None:
 
 def available_seats(seats: dict[str, Any], reservations: list[str]) -> int:
     """Returns the number of seats that new jobs would get at once. It is negative if jobs must end first to cover a shortage."""
-    # The field `free` stops at 0, which would hide a shortage.
+    ours: int = sum(max(entry["seats"] - entry["used"], 0) for entry in seats["reservations"] if entry["for"] in reservations)
+    if seats.get("available"):
+        return int(seats["available"]) + ours
+
+    # The field `available` stops at 0, which hides the size of a shortage. Nodes before 0.6 do not send it.
     free: int = seats["count"] - seats["used"]
     if binding := seats.get("binding"):
         free -= binding["outside"] + binding["spare"] + binding.get("withheld", 0)
 
-    ours: int = sum(max(entry["seats"] - entry["used"], 0) for entry in seats["reservations"] if entry["for"] in reservations)
-    available: int = free - seats["kept"] + ours
+    available: int = min(free - seats["kept"], seats.get("available", free)) + ours
     if seats["waiting"]:
         # A new job passes waiting clients only to take seats that are reserved for it.
         available = min(available, 0) - seats["waiting"]

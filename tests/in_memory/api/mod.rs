@@ -32,6 +32,7 @@ mod replay;
 mod resent;
 mod routes;
 mod search;
+mod seat_availability;
 mod seat_bindings;
 mod seat_evidence;
 mod secrets;

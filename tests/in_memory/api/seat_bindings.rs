@@ -14,7 +14,7 @@ use super::fixture::PASSWORD;
 const SECOND: u64 = 1_000;
 
 /// Reports as an agent of version 0.4 does.
-async fn read(estate: &Estate, issued: u64, used: u64, hosts: Value) {
+pub(super) async fn read(estate: &Estate, issued: u64, used: u64, hosts: Value) {
     let meters = [json!({"name": "simulator", "unit": "seats", "daily": false, "limit": issued, "used": used})];
     let holders = json!({"interval_ms": 10 * SECOND, "hosts": {"simulator": hosts}});
     let reading = json!({"kind": "flexnet", "licenses": [], "meters": meters, "holders": holders});

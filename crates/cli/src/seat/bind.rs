@@ -18,6 +18,8 @@ Examples:
   quartermaster seat run sim --wait 2h -- make test
   quartermaster seat run sim --workers 12 --wait 2h -- ./solve input";
 
+const AVAILABLE: &str = pointer!(SeatType.available);
+
 const COLUMNS: [Field; 3] = [
     ("OUTSIDE", pointer!(SeatType.binding, SeatBinding.outside), Kind::Plain),
     ("READING AGE", pointer!(SeatType.binding, SeatBinding.age_ms), Kind::Wait),
@@ -119,17 +121,27 @@ fn is_bound(seat_type: &Value) -> bool {
 /// Prints a seat type, with its binding if it has one.
 pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> {
     let binding: &[Field] = if is_bound(seat_type) { &FIELDS } else { &[] };
-    context.out.one(seat_type, &with_binding(context, &TYPE, binding, 5))
+    let fields = with_fields(context, &TYPE, binding, 5);
+    context.out.one(seat_type, &with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], 4))
 }
 
 /// Returns the columns for a page of seat types. Those for bindings only appear if a type has one.
 pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
-    let any_bound = page.pointer(print::ITEMS).and_then(Value::as_array).is_some_and(|all| all.iter().any(is_bound));
-    with_binding(context, &TYPES, if any_bound { &COLUMNS } else { &[] }, 4)
+    let types = page.pointer(print::ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
+    let mut columns = with_fields(context, &TYPES, if types.iter().any(is_bound) { &COLUMNS } else { &[] }, 4);
+
+    if context.out.is_table() {
+        // A node before 0.6 only reports the free seats.
+        if types.iter().any(|seat_type| seat_type.pointer(AVAILABLE).is_none()) {
+            return columns;
+        }
+        columns.retain(|(_, at, _)| *at != pointer!(SeatType.free));
+    }
+    with_fields(context, &columns, &[("AVAILABLE", AVAILABLE, Kind::Plain)], 3)
 }
 
 /// Inserts fields at an index. In CSV they go last, because programs may read the columns by position.
-fn with_binding(context: &Context, fields: &[Field], binding: &[Field], index: usize) -> Vec<Field> {
+fn with_fields(context: &Context, fields: &[Field], added: &[Field], index: usize) -> Vec<Field> {
     let (before, after) = fields.split_at(if context.out.is_csv() { fields.len() } else { index });
-    [before, binding, after].concat()
+    [before, added, after].concat()
 }

@@ -51,7 +51,7 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum SeatCommand {
-    /// List seat types, with the number of licensed and used seats
+    /// List seat types, with the number of licensed, used and available seats
     #[command(visible_alias = "ls")]
     List,
     /// Show a seat type with its rules and reservations
@@ -156,7 +156,7 @@ const TYPES: [Field; 9] = [
     ("SEATS", pointer!(SeatType.count), Kind::Plain),
     ("USED", pointer!(SeatType.used), Kind::Plain),
     ("FREE", pointer!(SeatType.free), Kind::Plain),
-    ("KEPT", pointer!(SeatType.kept), Kind::Plain),
+    ("RESERVED", pointer!(SeatType.kept), Kind::Plain),
     ("BORROWED", pointer!(SeatType.borrowed), Kind::Plain),
     ("WAITING", pointer!(SeatType.waiting), Kind::Plain),
     ("WORKERS", pointer!(SeatType.workers), Kind::Plain),

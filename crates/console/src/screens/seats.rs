@@ -14,7 +14,7 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Chart, Notice, Page, Section, Table, Tone, Unit, grouped};
 use crate::visit::Visit;
 
-pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Free", "Reserved", "Borrowed", "Workers"];
+pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Available", "Reserved", "Borrowed", "Workers"];
 pub(super) const NO_SEATS: &str = "No license grants seats.";
 /// Number of recent refusals that are shown.
 const MAX_REFUSALS: usize = 10;
@@ -44,7 +44,10 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
         Cell::share(seats.used + outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used)), seats.count)
             .note(parts.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
-        Cell::number(seats.free).note(binding.map(reading).unwrap_or_default()),
+        seats
+            .available
+            .map_or_else(|| Cell::text("unknown"), Cell::number)
+            .note(binding.map(reading).unwrap_or_default()),
         Cell::number(seats.kept),
         count(seats.borrowed, SeatState::Borrowed),
         Cell::share(seats.used_workers, seats.workers),

@@ -27,7 +27,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = pools::stacks(visit).await?;
     let slaves = visit.api.get::<api::Page<Slave>>(few("slaves", "")).await?.total.unwrap_or(0) as u64;
     let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", MAX_SEAT_TYPES)).await?.items;
-    seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.free));
+    seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.available));
     seats.truncate(SHORT_LIST_ROWS);
     let active = stacks.iter().filter(|stack| stack.active);
     let tiles = active.take(SHORT_LIST_ROWS).map(|stack| {
@@ -40,7 +40,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
     let fullest = fullest.items.iter().filter(|pool| pool.active);
     let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(visit, pool)]);
-    let held = Table::new(&seats::TYPE_HEADS[..3], seats.iter().map(|seats| seats::type_row(visit, seats)));
+    let held = Table::new(&seats::TYPE_HEADS[..4], seats.iter().map(|seats| seats::type_row(visit, seats)));
     Ok(Page::new("", "Today")
         .lead(&format!("License day {}", cluster.day))
         .section(Section::new("").block(Block::tiles(tiles)))

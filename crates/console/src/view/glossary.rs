@@ -17,6 +17,7 @@ const DEFINITIONS: &[(&str, &str)] = &[
     ("Warnings", "Days in the license's warning window on which the slave got a warning. Too many cause a violation."),
     ("Slaves", "Slaves that were in the pool at their last report."),
     ("Held", "Seats in use, including borrowed ones, out of the licensed total."),
+    ("Available", "Seats that a job without a reservation could get now."),
     ("Held for", "The time since the seat was granted."),
     ("Waiting", "Clients in the queue for a seat."),
     ("Borrowed", "Held seats that are borrowed for offline use. Their proofs stay valid until they expire."),

@@ -12,6 +12,7 @@ use crate::domain::license::stack::Stack;
 use crate::domain::license::{LicenseId, LicenseStatus, warning};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool};
+use crate::domain::seat::available;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
@@ -48,12 +49,14 @@ pub enum Basis<'a> {
         /// Number of the last seven days, including today, on which the pool was over its quota.
         days_over: usize,
     },
-    /// No seat of a type is free.
+    /// No seat of a type is available.
     NoSeats {
         /// Number of licensed seats.
         count: u64,
         /// Number of waiting clients.
         waiting: u64,
+        /// Number of seats that nobody holds, but that are reserved or lack workers.
+        idle: u64,
     },
     /// The peak of a seat type grows.
     Seats {
@@ -176,7 +179,7 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
     }
 }
 
-/// Returns the seat types that have no free seats, or whose weekly peak is growing toward the licensed count.
+/// Returns the seat types that have no available seats, or whose weekly peak is growing toward the licensed count.
 fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
     let today = state.calendar.today;
     let mut peaks: BTreeMap<&Name, [Option<u64>; 2]> = BTreeMap::new();
@@ -187,8 +190,15 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
     state.seats.types.values().filter(|seat_type| seat_type.licensed && seat_type.count > 0).filter_map(
         move |seat_type| {
             let (name, count, tally) = (&seat_type.name, seat_type.count, state.seats.tally(&seat_type.name));
-            if tally.held >= count {
-                return Some(Item { at: state.now, name, basis: Basis::NoSeats { count, waiting: tally.waiting } });
+            let idle = count.saturating_sub(tally.held);
+            // Idle reservations are intended, so they are a shortage only if somebody waits.
+            let is_set_aside = idle > 0 && tally.held_back >= idle && tally.waiting == 0;
+            if available(&state.seats, seat_type, state.now) == 0 && !is_set_aside {
+                return Some(Item {
+                    at: state.now,
+                    name,
+                    basis: Basis::NoSeats { count, waiting: tally.waiting, idle },
+                });
             }
             let [Some(peak_before), Some(peak)] = *peaks.get(name)? else { return None };
             let days = scaled(count.saturating_sub(peak), WEEK.into(), peak.checked_sub(peak_before)?)?;

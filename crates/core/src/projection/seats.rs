@@ -9,7 +9,7 @@ use crate::domain::seat::history::SeatDay;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
 use crate::domain::seat::types::SeatType;
-use crate::domain::seat::{QueueEntry, Session, queue};
+use crate::domain::seat::{QueueEntry, Session, available, queue};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
@@ -27,6 +27,8 @@ pub struct TypeView<'a> {
     /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held. For a
     /// bound type, these are the seats that can be granted now.
     pub free: u64,
+    /// Seats that a new job could get now; see [`available`].
+    pub available: u64,
     /// Workers that nobody holds.
     pub free_workers: u64,
     /// The estimated wait of the next client to join the queue, if known.
@@ -67,6 +69,7 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
         bound: state.seats.bindings.types.get(&seat_type.name),
         used: tally.held,
         free: seat_type.count.saturating_sub(tally.held),
+        available: available(&state.seats, seat_type, state.now),
         free_workers: seat_type.workers.saturating_sub(tally.workers),
         estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
     };

@@ -303,6 +303,7 @@ fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
     };
     each(metrics::SEATS_LIMIT, &|view| view.seat_type.count);
     each(metrics::SEATS_IN_USE, &|view| view.used);
+    each(metrics::SEATS_AVAILABLE, &|view| view.available);
     each(metrics::SEATS_KEPT, &|view| view.tally.held_back);
     each(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
     each(metrics::SEATS_WAITING, &|view| view.tally.waiting);

@@ -23,6 +23,10 @@ pub struct SeatType {
     pub used: u64,
     /// Number of seats that are not in use. For a bound type, this excludes spare seats and is 0 without a recent reading.
     pub free: u64,
+    /// Number of seats that a job without a reservation or a priority could get now. Unlike `free`, this excludes seats
+    /// that are reserved, lack workers, or go to waiting clients first. Absent if the node is older than 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub available: Option<u64>,
     /// Number of free seats that are reserved.
     pub kept: u64,
     /// Number of borrowed seats, which are included in `used`.

@@ -82,7 +82,7 @@ async fn today_lists_each_problem_once_and_omits_distant_expiries() {
     }
     let page = desk.get("/ui/").await;
     let main = page.text.split_once("<main").unwrap().1;
-    let texts = ["License Sooner", "No seat of review is free", "License Later", "License Distant"];
+    let texts = ["License Sooner", "No seat of review is available", "License Later", "License Distant"];
     assert_eq!(texts.map(|text| main.matches(text).count()), [1, 1, 1, 0], "{main}");
     assert!(page.section("Forecast").contains("License Later"));
     assert!(desk.read("forecast").await.to_string().contains("License Distant"));

@@ -105,7 +105,7 @@ async fn the_attention_card_links_to_a_page_with_all_its_items() {
     for target in ["/ui/", "/ui/messages"] {
         let page = desk.get(target).await;
         let main = page.text.split_once("<main").expect("has a main element").1;
-        assert!(main.contains("No seat of review is free") && main.contains("No backup"), "{main}");
+        assert!(main.contains("No seat of review is available") && main.contains("No backup"), "{main}");
     }
     desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show all");
 }

@@ -264,6 +264,28 @@ pub(super) fn max_workers(seats: &Seats, seat_type: &SeatType) -> u64 {
     bound.max_workers(recently_issued)
 }
 
+/// Returns how many checkouts of the default size would succeed now, for clients without a reservation or a priority.
+/// Access lists and limits are not considered, because they differ between clients.
+#[must_use]
+pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
+    let name = &seat_type.name;
+    let workers = if seat_type.can_choose_workers { seat_type.workers.min(1) } else { seat_type.fixed_workers() };
+    let need = Need { least: workers, most: workers };
+    let rank = seats.rules_of(name).rank(&[]);
+    if allocate_behind_queue(seats, seat_type, &[], need, rank, now).is_err() {
+        return 0;
+    }
+
+    let tally = seats.tally(name);
+    if seats.bindings.types.contains_key(name) {
+        return seats.free_bound_workers(name, now).saturating_sub(tally.held_back);
+    }
+
+    let unreserved = seat_type.count.saturating_sub(tally.held).saturating_sub(tally.held_back);
+    let with_workers = seat_type.workers.saturating_sub(tally.workers).checked_div(workers);
+    unreserved.min(with_workers.unwrap_or(u64::MAX))
+}
+
 /// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
 fn allocate_behind_queue(
     seats: &Seats,

@@ -23,6 +23,7 @@ pub mod weight;
 
 pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
 use binding::Binding;
+pub use checkout::available;
 pub(super) use lease::due;
 pub use lease::own_session;
 pub(super) use queue::grants;

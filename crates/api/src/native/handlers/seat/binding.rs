@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
-use quartermaster_core::domain::seat::{SeatCommand, bound_queue};
+use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
@@ -87,10 +87,33 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
     let mut items: Vec<AttentionItem> = paused.by_ref().take(limit).collect();
     let more = Some(paused.count()).filter(|more| *more > 0);
     items.extend(more.map(|more| warning(format!("{more} more items like this")).next("see all types", "seat list")));
+    items.extend(exhausted(state).take(limit));
     items.extend(unmatched(state).take(limit));
     items.extend(oversized(state).take(limit));
     items.extend(blocked(state).take(limit));
     items
+}
+
+/// Returns a warning for each type whose jobs wait because no seat is available.
+fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
+    let seats = &state.seats;
+    seats.bindings.types.iter().filter_map(move |(name, bound)| {
+        let count = bound.current(state.now)?;
+        let waiting = seats.tally(name).waiting;
+        // Withheld seats return with the next reading.
+        let is_withheld = seats.evidence.types.get(name).is_some_and(|evidence| evidence.withheld > 0);
+        if waiting == 0 || is_withheld || available(seats, seats.types.get(name)?, state.now) > 0 {
+            return None;
+        }
+
+        let text = format!(
+            "no seat of {name} is available: {} issued, {} in use outside the queue, {waiting} waiting",
+            count.issued, count.outside
+        );
+        let step = "ask the holders to return unused seats, or buy more seats";
+        let warning = item(Severity::Warn, Topic::Seats, "no_seat_free", text);
+        Some(warning.next(step, &with_name("source holders", name, "")).about(name))
+    })
 }
 
 /// Returns a warning for each type with jobs that the server has never listed.

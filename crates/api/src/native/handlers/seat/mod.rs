@@ -66,6 +66,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         count: kind.count,
         used: view.used,
         free: view.free,
+        available: Some(view.available),
         kept: tally.held_back,
         borrowed: tally.borrowed,
         proofs_without_seat: Some(proofs::without_seat(state, &kind.name)).filter(|proofs| *proofs > 0),

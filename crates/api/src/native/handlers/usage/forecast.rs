@@ -36,9 +36,16 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
                      its quota on {days_over} of every 7 days."
             ),
         ),
-        Basis::NoSeats { count, waiting } => {
-            (ForecastKind::Seats, format!("No seat of {name} is free: {count} licensed, {waiting} waiting."))
+        Basis::NoSeats { count, waiting, idle: 0 } => {
+            (ForecastKind::Seats, format!("No seat of {name} is available: {count} licensed, {waiting} waiting."))
         }
+        Basis::NoSeats { count, waiting, idle } => (
+            ForecastKind::Seats,
+            format!(
+                "No seat of {name} is available: {count} licensed, {idle} unused but reserved or short of workers, \
+                 {waiting} waiting."
+            ),
+        ),
         Basis::Seats { count, peak, peak_before } => (
             ForecastKind::Seats,
             format!(

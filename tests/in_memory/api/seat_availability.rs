@@ -1,0 +1,84 @@
+//! Tests that a seat type's `available` is the number of checkouts that succeed.
+
+use quartermaster_core::domain::license::Term;
+use quartermaster_testkit::world::seats;
+use serde_json::json;
+
+use super::estate::{Estate, HOUR, lines};
+use super::seat_bindings::{bound, read, take};
+
+/// Takes seats of `sim` until one is refused, and checks the figure before each checkout.
+async fn assert_grants(estate: &Estate, expected: u64) {
+    for left in (0..=expected).rev() {
+        assert_eq!(estate.get("seats/sim").await["available"], left);
+        estate.ask(if left > 0 { 201 } else { 409 }, "POST sessions", json!({"type": "sim"})).await;
+    }
+}
+
+async fn reserve(estate: &Estate, count: u64) {
+    estate.ask(200, "PUT seats/sim/reservations/group:lab", json!({"seats": count})).await;
+}
+
+async fn shortages(estate: &Estate) -> Vec<String> {
+    let items = lines(&estate.get("attention").await["items"], &["kind", "text"]);
+    items.iter().filter_map(|item| item.strip_prefix("no_seat_free ")).map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn licensed_seats_are_limited_by_their_workers() {
+    for (workers, can_choose, expected) in [(0, true, 5), (2, true, 2), (9, true, 5), (2, false, 2), (11, false, 5)] {
+        let mut license = seats("seats", "sim", 5, workers);
+        let Term::Seats(grant) = &mut license.terms[0] else { panic!("the license grants no seats") };
+        grant.can_choose_workers = can_choose;
+        let estate = Estate::new();
+        estate.install(license);
+
+        assert!(shortages(&estate).await.is_empty());
+        assert_grants(&estate, expected).await;
+        assert_eq!(shortages(&estate).await.len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn reserved_seats_are_unavailable_but_a_shortage_only_if_somebody_waits() {
+    let estate = Estate::new();
+    estate.install(seats("seats", "sim", 5, 0));
+    reserve(&estate, 3).await;
+    assert_grants(&estate, 2).await;
+    assert!(shortages(&estate).await.is_empty());
+
+    estate.ask(202, "POST sessions", json!({"type": "sim", "queue": true})).await;
+    assert_eq!(
+        shortages(&estate).await,
+        ["No seat of sim is available: 5 licensed, 3 unused but reserved or short of workers, 1 waiting"]
+    );
+}
+
+#[tokio::test]
+async fn a_bound_type_excludes_outside_spare_and_reserved_seats() {
+    let estate = bound(10, 1).await;
+    read(&estate, 10, 4, json!({"desk": 4})).await;
+    reserve(&estate, 2).await;
+    assert_grants(&estate, 3).await;
+}
+
+#[tokio::test]
+async fn free_seats_are_unavailable_behind_a_waiting_job() {
+    let estate = bound(10, 0).await;
+    read(&estate, 10, 8, json!({"desk": 8})).await;
+    take(&estate, 202, "big", 3).await;
+
+    assert_eq!(estate.get("seats/sim").await["free"], 2);
+    assert_grants(&estate, 0).await;
+    assert_eq!(
+        shortages(&estate).await,
+        ["no seat of sim is available: 10 issued, 8 in use outside the queue, 1 waiting"]
+    );
+}
+
+#[tokio::test]
+async fn no_seat_is_available_without_a_recent_reading() {
+    let estate = bound(10, 0).await;
+    estate.at(HOUR);
+    assert_eq!(estate.get("seats/sim").await["available"], 0);
+}
