@@ -32,7 +32,7 @@ jobs:
           - steps: unit
           - steps: in_memory docs
           - steps: processes
-          - steps: released restore generated browser chart packages
+          - steps: released restore generated browser panels chart packages
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm

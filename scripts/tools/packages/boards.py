@@ -29,9 +29,15 @@ NOTHING = -1
 """The value that a panel shows as its `empty` text."""
 LEADER = "(qm_raft_is_leader{S} == 1 and qm_raft_has_leader{S} == 1)"
 """A leader that was cut off still says that it leads."""
+UNAVAILABLE = (
+    "((leader(qm_seats_limit{S} - qm_seats_available{S} by product)"
+    " or leader(qm_seats_in_use{S} + qm_seats_outside{S} by product) or leader(qm_seats_in_use{S} by product))"
+    " / (leader(qm_seats_limit{S} by product) > 0) unless leader(qm_seats_reading_stale{S} by product) == 1)"
+)
+"""Nodes before 0.6 do not export the available seats, so their history is based on the seats in use."""
 CONSOLE = {"type": "link", "title": "Console", "url": "${console:raw}/", "targetBlank": True}
 COLUMNS, HEIGHT = 24, 7
-SAMPLES = {"$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
+SAMPLES = {"$instance": ".+", "$product": ".+", "$__rate_interval": "20s", "$__range": "1h"}
 """What Grafana would put into the queries."""
 DEMO = {"job": "quartermaster", "cluster": "demo"}
 RELEASE = {"job": "quartermaster", "namespace": "prod", "service": "qm-peers"}
@@ -94,6 +100,8 @@ def panels() -> list[Panel]:
 
 
 def expanded(query: str) -> str:
+    query = re.sub(r"UNAVAILABLE({\w})", lambda found: UNAVAILABLE.replace("{S}", found[1]), query)
+    query = query.replace("{T", '{S,product=~"$product"')
     query = re.sub(r"leader\((.+?) by ([\w, ]*)\)", r"max by (\2) (\1 and on (instance) LEADER)", query)
     query = query.replace("LEADER", LEADER).replace("{N", '{S,instance=~"$instance"')
     query = query.replace("by (instance", "by (pod, instance")
@@ -203,17 +211,19 @@ def panel_json(panel: Panel) -> Json:
     return made
 
 
-def variables(by_node: bool) -> list[Json]:
+def variables(panels_text: str) -> list[Json]:
     def label(name: str, title: str, selector: str) -> Json:
         query = f"label_values(up{{{selector}}}, {name})"
         return {"type": "query", "name": name, "label": title, "datasource": SOURCE, "query": query, "refresh": 2, "sort": 1}
 
     every = {"multi": True, "includeAll": True, "allValue": ".+", "current": {"text": "All", "value": "$__all"}}
+    seat_types = {"query": f"label_values(quartermaster_seats_limit{{{CLUSTER}}}, product)"}
     return [
         {"type": "datasource", "name": "datasource", "label": "Data source", "query": "prometheus", "refresh": 1},
         label("job", "Job", "") | {"query": "label_values(quartermaster_build_info, job)"},
         *(label(name, name.title(), ",".join(CLUSTER.split(",")[:at])) for at, name in enumerate(IDENTITY) if at),
-        *([label("instance", "Node", CLUSTER) | every] if by_node else []),
+        *([label("instance", "Node", CLUSTER) | every] if "$instance" in panels_text else []),
+        *([label("product", "Seat type", CLUSTER) | seat_types | every] if "$product" in panels_text else []),
         {"type": "textbox", "name": "console", "label": "Console", "query": "https://127.0.0.1:8089/ui"},
     ]
 
@@ -237,7 +247,7 @@ def board_text(name: str, board: Json) -> str:
         "refresh": "30s",
         "time": {"from": f"now-{board['range']}", "to": "now"},
         "links": [{"type": "dashboards", "title": "Quartermaster", "tags": ["quartermaster"], "includeVars": True}, CONSOLE],
-        "templating": {"list": variables("$instance" in json.dumps(placed))},
+        "templating": {"list": variables(json.dumps(placed))},
         "panels": placed,
     }
     return json.dumps(made, indent=1) + "\n"

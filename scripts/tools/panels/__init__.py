@@ -1,0 +1,1 @@
+"""Compares the dashboards with the API."""
