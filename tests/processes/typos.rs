@@ -2,9 +2,11 @@
 
 use std::fs;
 
-use quartermaster_testkit::wait_for;
+use quartermaster_testkit::{Command, require, wait_for};
+use serde_json::json;
 
 use crate::harness::Cluster;
+use crate::node::BINARY;
 
 /// Runs a command that must succeed, and returns its warnings.
 #[track_caller]
@@ -92,6 +94,73 @@ fn names_that_look_like_patterns_or_lists_get_a_warning() {
     ] {
         assert_warns(&cluster, line, expected);
     }
+}
+
+#[test]
+fn a_list_of_sources_is_rejected() {
+    let cluster = Cluster::start(1);
+    for line in ["user create a --no-password --source x,y", "user edit admin --source x,y"] {
+        cluster.run(line).exits(2).prints_to_stderr("expected one name");
+    }
+    assert_eq!(cluster.run("user create a --no-password --source x\\,y -o json").succeeds().json()["source"], "x,y");
+}
+
+#[test]
+fn replacing_a_role_or_group_names_what_it_removes() {
+    let cluster = Cluster::licensed(1);
+    for (line, expected) in [
+        ("user add ann --no-password", &[][..]),
+        ("pool add web --quota 1GB", &[]),
+        ("role create ci --right view", &[]),
+        ("role create ci --right view,take_seats", &[]),
+        ("role create ci --right view --dry-run", &["removes these permissions: take_seats"]),
+        ("role put ci --right view", &["removes these permissions: take_seats"]),
+        ("role put ci --right view", &[]),
+        ("user-group create ops --role ci --member ann", &[]),
+        ("user-group create ops --member admin --dry-run", &["these roles: ci", "these members: ann"]),
+        ("user-group create ops --member admin", &["these roles: ci", "these members: ann"]),
+        ("user-group create ops --member admin", &[]),
+    ] {
+        assert_warns(&cluster, line, expected);
+    }
+
+    // The other aliases that sound like an addition replace nothing.
+    for line in ["user add ann --no-password", "pool add web --quota 2GB", "key add issuer.pem.pub"] {
+        cluster.run(line).exits(6);
+    }
+}
+
+#[test]
+fn a_terminal_is_asked_before_a_role_loses_permissions() {
+    require!(Program("script"));
+
+    let cluster = Cluster::start(1);
+    cluster.run("role create ci --right take_seats").succeeds();
+    let login = format!("login --addr {} --user admin --password-file password", cluster.nodes[0].url());
+    cluster.anonymous(&login).run().succeeds();
+
+    for (answer, exit_code, right) in [("n", 2, "take_seats"), ("y", 0, "view")] {
+        let script = format!("echo {answer} | script -qec \"'{BINARY}' role create ci --right view\" /dev/null");
+        cluster.in_folder(Command::shell(script)).run().exits(exit_code).prints("replace role ci?");
+        assert_eq!(cluster.get(0, "/api/v1/roles/ci")["rights"], json!([right]));
+    }
+}
+
+#[test]
+fn seats_without_workers_get_a_warning_and_are_not_available() {
+    let cluster = cluster();
+    for (workers, expected) in [(0, &[][..]), (3, &[]), (1, &["only 1 of its 3 seats"])] {
+        let claims = format!("seats = [{{ type = 'sim', count = 3, workers = {workers} }}]");
+        fs::write(cluster.path("file.toml"), claims).unwrap();
+        assert_warns(&cluster, &format!("{SIGN} --out sim.license"), expected);
+    }
+    cluster.run("license add sim.license").succeeds();
+    cluster.run("seat take sim").succeeds();
+
+    cluster.run("seat take sim").fails().prints("each seat needs a worker").does_not_print("--refuse");
+    cluster.run("seat list").prints_words("TYPE SEATS USED AVAILABLE RESERVED").prints_words("sim 3 1 0 0");
+    cluster.run("seat list -o csv").prints("used,free,kept,borrowed,waiting,workers,free_workers,available");
+    cluster.run("status").prints("No seat of sim is available");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quartermaster_client::types::RoleRights;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::pointer;
 
+use super::replacement;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure};
 
@@ -35,6 +36,9 @@ pub(crate) enum RoleCommand {
         /// Permission to grant (repeatable); `user rights` lists them all
         #[arg(long = "right", value_name = "RIGHT", required = true, value_delimiter = ',', value_parser = right)]
         rights: Vec<String>,
+        /// Skip the confirmation prompt
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Delete a role that is not in use
     #[command(visible_alias = "rm", aliases = ["remove"])]
@@ -61,7 +65,8 @@ impl RoleCommand {
                 context.out.list(&client.send(Request::roles().query("all", true)).await?.json()?, &COLUMNS)
             }
             RoleCommand::Show { name } => context.out.one(&client.send(Request::role(&name)).await?.json()?, &COLUMNS),
-            RoleCommand::Put { name, rights } => {
+            RoleCommand::Put { name, rights, yes } => {
+                replacement::confirm_role(context, &client, &name, &rights, yes).await?;
                 let request = Request::put_role(&name, &RoleRights { rights });
                 context.out.one(&client.send(request).await?.json()?, &COLUMNS)
             }

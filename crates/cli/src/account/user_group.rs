@@ -5,7 +5,7 @@ use quartermaster_client::Request;
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
 use quartermaster_presentation::fields::pointer;
 
-use super::oidc;
+use super::{oidc, replacement};
 use crate::list::Names;
 use crate::print::{Field, Kind, lines};
 use crate::warnings::{self, Object};
@@ -43,6 +43,9 @@ pub(crate) enum UserGroupCommand {
         /// User who belongs to the group (repeatable)
         #[arg(long = "member", value_name = "USER", value_parser = list::names)]
         members: Vec<Names>,
+        /// Skip the confirmation prompt
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Add or remove members
     Edit {
@@ -100,8 +103,9 @@ impl UserGroupCommand {
             }
             UserGroupCommand::Link(link) => link.run(context, &client, true).await,
             UserGroupCommand::Unlink(link) => link.run(context, &client, false).await,
-            UserGroupCommand::Put { name, roles, members } => {
+            UserGroupCommand::Put { name, roles, members, yes } => {
                 let group = NewUserGroup { roles: list::all(roles), members: list::all(members) };
+                replacement::confirm_group(context, &client, &name, &group, yes).await?;
                 let request = Request::put_user_group(&name, &group);
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }

@@ -32,7 +32,7 @@ use summary::{say_other_terms, summary, table};
 
 use super::dry_run::replay::Replay;
 use super::print::{self, Field, Kind};
-use super::{Context, Exit, Failure, Response, files, labels, now};
+use super::{Context, Exit, Failure, Response, files, labels, now, warnings};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -187,6 +187,7 @@ impl LicenseCommand {
                 let claims = files::read_text(&claims, MAX_DOCUMENT_BYTES)?;
                 let claims = vendor::claims(&claims, format)?;
                 let document = signing::sign(format, &key, claims, now())?;
+                warn_of_missing_workers(&document);
                 match out {
                     Some(path) => files::write(&path, document.as_bytes()),
                     None => context.out.document(&document),
@@ -256,6 +257,18 @@ fn print_license(
     context.out.one(&license, &fields)?;
     say_other_terms(terms);
     Ok(())
+}
+
+/// Warns about seats that cannot all be used, because each needs a worker. Reading the signed document covers all formats.
+fn warn_of_missing_workers(document: &str) {
+    let Ok(license) = signing::inspect(document, &Map::new()).and_then(|verdict| verdict.license) else { return };
+    for grant in license.seat_grants().filter(|grant| (1..grant.count).contains(&grant.workers)) {
+        warnings::warn(&format!(
+            "seat type {} has fewer workers than seats; each seat needs a worker, so only {} of its {} seats can be \
+             used at the same time",
+            grant.seat_type, grant.workers, grant.count
+        ));
+    }
 }
 
 fn format(text: &str) -> Result<Format, String> {

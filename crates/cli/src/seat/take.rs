@@ -125,7 +125,8 @@ pub(super) fn failure(error: SeatError) -> Failure {
     let error = match error {
         SeatError::Client(error) => error,
         SeatError::Unlicensed(error) => return Failure::refused(error.to_string()),
-        other => return Failure::refused(other.to_string()).hint("use a longer --wait"),
+        late @ SeatError::TimedOut { .. } => return Failure::refused(late.to_string()).hint("use a longer --wait"),
+        other => return Failure::refused(other.to_string()),
     };
 
     let hint = match error.refusal() {
@@ -133,9 +134,10 @@ pub(super) fn failure(error: SeatError) -> Failure {
         Some(Refusal::NoWorkersLeft { asked, workers, .. }) if asked > workers => {
             "request fewer, because the type does not have that many; `seat run base hpc=28` sets an amount for each type"
         }
-        Some(Refusal::NoWorkersLeft { .. }) => {
-            "request fewer workers, omit --refuse, or use --wait 10m to wait in the queue"
+        Some(Refusal::NoWorkersLeft { free: 0, .. }) => {
+            "each seat needs a worker; use --wait 10m to wait in the queue, or ask a holder to return a seat"
         }
+        Some(Refusal::NoWorkersLeft { .. }) => "request fewer workers, or use --wait 10m to wait in the queue",
         Some(Refusal::TooMany { .. }) => "use --wait, or a longer one, to wait until other jobs have finished",
         _ => return error.into(),
     };
