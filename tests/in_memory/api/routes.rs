@@ -175,3 +175,14 @@ fn the_client_has_exactly_one_entry_for_each_native_route() {
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
+
+#[tokio::test]
+async fn the_older_license_path_of_elasticsearch_is_an_alias() {
+    let cluster = Cluster::new();
+    cluster.begin();
+    for method in ["GET", "DELETE"] {
+        let alias = cluster.ask_as("admin", method, "/_xpack/license", "").await;
+        assert_eq!(alias.0, 200, "{method}: {}", alias.1);
+        assert_eq!(alias, cluster.ask_as("admin", method, "/_license", "").await);
+    }
+}

@@ -46,7 +46,9 @@ pub(super) async fn check(call: &mut Call) -> Result<()> {
     for name in params::TIMES {
         params::time(&call.head, name)?;
     }
-    if matches!(call.head.method, Method::PUT | Method::POST) && call.route.path == "/_license" {
+    if matches!(call.head.method, Method::PUT | Method::POST)
+        && matches!(call.route.path, "/_license" | "/_xpack/license")
+    {
         return Ok(());
     }
     check_no_body(call).await

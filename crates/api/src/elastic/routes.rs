@@ -18,10 +18,24 @@ const fn root(method: &'static str) -> Route {
     sync_route(method, "/", READ, handlers::root).permission("cluster:monitor/main")
 }
 
-const fn put(method: &'static str) -> Route {
-    async_route(method, "/_license", WRITE, |call| Box::pin(handlers::put(call)))
+const fn get(path: &'static str) -> Route {
+    sync_route("GET", path, READ, handlers::get).permission("cluster:monitor/xpack/license/get").vendor_query(&[
+        "accept_enterprise",
+        "local",
+        "master_timeout",
+    ])
+}
+
+const fn put(method: &'static str, path: &'static str) -> Route {
+    async_route(method, path, WRITE, |call| Box::pin(handlers::put(call)))
         .permission("cluster:admin/xpack/license/put")
         .vendor_query(PUT)
+}
+
+const fn delete(path: &'static str) -> Route {
+    async_route("DELETE", path, WRITE, |call| Box::pin(handlers::delete(call)))
+        .permission("cluster:admin/xpack/license/delete")
+        .vendor_query(TIMES)
 }
 
 const fn nodes_info(path: &'static str) -> Route {
@@ -31,17 +45,18 @@ const fn nodes_info(path: &'static str) -> Route {
 }
 
 /// Every route.
-pub static ROUTES: [Route; 17] = [
+pub static ROUTES: [Route; 21] = [
     root("GET"),
     root("HEAD"),
-    sync_route("GET", "/_license", READ, handlers::get)
-        .permission("cluster:monitor/xpack/license/get")
-        .vendor_query(&["accept_enterprise", "local", "master_timeout"]),
-    put("PUT"),
-    put("POST"),
-    async_route("DELETE", "/_license", WRITE, |call| Box::pin(handlers::delete(call)))
-        .permission("cluster:admin/xpack/license/delete")
-        .vendor_query(TIMES),
+    get("/_license"),
+    put("PUT", "/_license"),
+    put("POST", "/_license"),
+    delete("/_license"),
+    // Elasticsearch has removed this older path, but monitoring plugins still use it.
+    get("/_xpack/license"),
+    put("PUT", "/_xpack/license"),
+    put("POST", "/_xpack/license"),
+    delete("/_xpack/license"),
     sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
         .permission("cluster:admin/xpack/license/basic_status"),
     sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
