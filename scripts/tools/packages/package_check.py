@@ -108,6 +108,15 @@ def check_rpm(package: Path, work: Path) -> None:
     expect(needed, "the rpm names the library versions that it needs")
 
 
+def check_accounts(lib: Path) -> None:
+    """Checks that the services only need users and groups that the rpm and the tarball create."""
+    created = re.findall(r"^[ug] (\S+)", (lib / "sysusers.d/quartermaster.conf").read_text(encoding="utf-8"), re.MULTILINE)
+    for unit in (lib / "systemd/system").iterdir():
+        lists = re.findall(r"^(?:User|Group|SupplementaryGroups)=(.*)", unit.read_text(encoding="utf-8"), re.MULTILINE)
+        for name in " ".join(lists).split():
+            expect(name in created, f"{name} is created, because {unit.name} needs it")
+
+
 def check_checksums(folder: Path) -> None:
     checked = output("env", "-C", folder, "sha256sum", "--check", "--strict", "SHA256SUMS").splitlines()
     files = [f"{path.name}: OK" for path in folder.glob("quartermaster*")]
@@ -147,6 +156,7 @@ def main() -> None:
         output("tar", "-xzpf", tarball, "-C", work / "tarball")
         [top] = (work / "tarball").iterdir()
         has_files(top, TARBALL)
+        check_accounts(top / "lib")
         check_content(work / "deb/usr", work)
         image_check.check(tarball, work / "image")
 
