@@ -146,7 +146,7 @@ fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
     wait_for_output("agent list", "web");
 
     agent.stop().succeeds();
-    cluster.run("agent list").succeeds().prints("no agents found");
+    cluster.run("agent list").succeeds().prints("no agents with counters or a gate found");
     cluster.run("pool list").does_not_print("closed");
 }
 

@@ -45,7 +45,7 @@ fn an_empty_list_prints_a_message_except_in_json_and_csv() {
         ("slave list", "no slaves found"),
         ("key list", "no issuer keys found"),
         ("user-group list", "no user groups found"),
-        ("message list", "no messages found"),
+        ("message list --severity ERROR", "no messages found"),
         ("source licenses", "no source licenses found"),
         ("seat list", "no seat types found"),
     ] {

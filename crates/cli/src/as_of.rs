@@ -20,6 +20,7 @@ use super::print::{self, Field, ITEMS, Kind};
 use super::seat::SeatCommand as Seat;
 use super::slave::SlaveCommand as Slave;
 use super::source::SourceCommand as Source;
+use super::status::{attention_lines, format_lines, part};
 use super::usage::UsageCommand as Usage;
 use super::{Command, Context, Failure, Response, Server, dispatch};
 
@@ -98,10 +99,18 @@ async fn status(context: &Context) -> Result<(), Failure> {
     let stacks =
         Response::<types::Page<types::Stack>>::to(stale(Request::stacks()).query("all", true), &client).await?;
     let notices = client.send(stale(Request::whoami())).await?.read::<types::Identity>()?.notices;
-    let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices});
+    let attention = part::<types::Attention>(&client, Request::attention()).await?;
+    let attention = attention.as_ref().map(|attention| &attention.items);
+    let status = json!({
+        "healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
+    });
     context.out.either(&status, || {
-        let notices: String = notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect();
-        format!("{}\n{}{notices}", print::lines(&cluster, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
+        // The list includes the notices, but the oldest nodes do not have it.
+        let problems: String = match attention {
+            Some(items) => format_lines(attention_lines(items)),
+            None => notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect(),
+        };
+        format!("{}\n{}{problems}", print::lines(&cluster, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
     })
 }
 

@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 
 /// The top-level commands, in the order in which `--help` lists them.
 pub const GROUPS: [(&str, &[&str]); 7] = [
-    ("Basic commands", &["login", "logout", "whoami", "context", "status", "message"]),
+    ("Basic commands", &["login", "logout", "whoami", "context", "status"]),
     ("License commands", &["license", "key", "group", "seat", "source", "renewals"]),
     ("Usage commands", &["usage", "statement", "pool", "stack", "slave", "agent"]),
     ("Access commands", &["user", "user-group", "role", "token", "oidc"]),

@@ -127,8 +127,8 @@ enum Command<S: Server> {
     Statement(accounting::statement::StatementCommand),
     /// Show which licenses expire soon, and how many seats and how much volume were needed
     Renewals(accounting::renewal::RenewalsCommand),
-    /// List current warnings and violations
-    #[command(subcommand)]
+    /// List all the messages about licenses, pools and slaves that `status` summarizes
+    #[command(subcommand, hide = true)]
     Message(license::message::MessageCommand),
     /// Manage users
     #[command(subcommand)]

@@ -72,7 +72,10 @@ impl Status {
     }
 }
 
-async fn part<T: DeserializeOwned>(client: &Client, request: Request) -> Result<Option<Response<T>>, Failure> {
+pub(super) async fn part<T: DeserializeOwned>(
+    client: &Client,
+    request: Request,
+) -> Result<Option<Response<T>>, Failure> {
     match Response::to(request.query("consistency", "stale"), client).await {
         Ok(response) => Ok(Some(response)),
         Err(ClientError::Refused { .. }) => Ok(None),
@@ -131,23 +134,33 @@ impl Overview {
                 format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), exact(*quota_bytes)),
             ));
         }
-        for item in attention {
-            let head = match item.severity {
-                Severity::Error => "Problem",
-                Severity::Warn => "Warning",
-                _ => "Note",
-            };
-            lines.extend([("", String::new()), (head, times::in_text(&item.text))]);
-            lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
-            lines.extend(item.command.clone().map(|command| ("", command)));
-        }
+        lines.extend(attention_lines(attention));
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
         let mut forecast = health::upcoming(forecast, attention, self.cluster.time).peekable();
         lines.extend(forecast.peek().map(|_| ("", String::new())));
         lines.extend(forecast.by_ref().take(MAX_FORECASTS).map(|item| ("Forecast", times::in_text(&item.text))));
         lines.extend(forecast.next().map(|_| ("Forecast", "use -o json to see the full forecast".to_owned())));
-        lines.into_iter().map(|(head, line)| layout::labelled(head, 12, &plain(&line))).collect()
+        format_lines(lines)
     }
+}
+
+pub(super) fn format_lines(lines: Vec<(&'static str, String)>) -> String {
+    lines.into_iter().map(|(head, line)| layout::labelled(head, 12, &plain(&line))).collect()
+}
+
+pub(super) fn attention_lines(items: &[AttentionItem]) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for item in items {
+        let head = match item.severity {
+            Severity::Error => "Problem",
+            Severity::Warn => "Warning",
+            _ => "Note",
+        };
+        lines.extend([("", String::new()), (head, times::in_text(&item.text))]);
+        lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
+        lines.extend(item.command.clone().map(|command| ("", command)));
+    }
+    lines
 }
 
 fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {

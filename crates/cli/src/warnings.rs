@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_types::{duration, quantity, text};
 
 use crate::print;
@@ -123,10 +124,20 @@ pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<Str
 
 /// Warns if backups are scheduled but no node can make them.
 pub(crate) async fn backup_schedule(client: &Client) {
-    let attention = client.attention().await;
-    for item in attention.into_iter().flat_map(|attention| attention.items) {
-        if item.kind == "no_backup_folder" {
-            warn(&format!("{}; {}", item.text, item.next_step));
-        }
+    if let Some(warning) = of_attention_item(client, "no_backup_folder").await {
+        warn(&warning);
     }
+}
+
+/// Warns if the cluster knows of agents that ignore the settings of gates.
+pub(crate) async fn old_agents(client: &Client) {
+    if let Some(warning) = of_attention_item(client, OLD_AGENTS).await {
+        warn(&warning);
+    }
+}
+
+/// Returns the attention item of this kind as a warning, if there is one and the caller may see it.
+pub(crate) async fn of_attention_item(client: &Client, kind: &str) -> Option<String> {
+    let item = client.attention().await.ok()?.items.into_iter().find(|item| item.kind == kind)?;
+    Some(format!("{}; {}", item.text, item.next_step))
 }

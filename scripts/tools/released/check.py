@@ -18,6 +18,7 @@ from released import exits, pair, questions, rules_8, rules_9, surface, user_fil
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import (
     CORRECTED_RELEASES,
+    add_old_agents,
     correct_accounting,
     correct_defaults,
     correct_demand,
@@ -68,6 +69,9 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
             correct_accounting(one)
+    if fixtures.name == "1158ab4":
+        for one in asked:
+            add_old_agents(one)
     if fixtures.name in CORRECTED_RELEASES:
         asked = [corrected(one) for one in asked]
         correct_metrics(promised["metrics"])

@@ -114,6 +114,12 @@ def correct_demand(one: Question) -> None:
         one["answer"] = json.loads(json.dumps(one["answer"]).replace(old, "64.1 MB"))
 
 
+def add_old_agents(one: Question) -> None:
+    """Adds the item about the agent of version 0.4 that reported for the teams of that release's fixture."""
+    if one["path"] == "/api/v1/attention" and one["status"] == 200:
+        one["answer"]["items"].append({"kind": "old_agents"})
+
+
 def correct_period(view: dict[str, Any]) -> None:
     view["notes"] = VARIES
     if coverage := view["volume_coverage"]:

@@ -16,8 +16,8 @@ ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
 SEE_CLIENT = "`quartermaster --help` for client options"
 """The line by which a command refers to the options that all commands accept."""
-HIDDEN = ["bench"]
-"""Top-level commands that the help does not list."""
+HIDDEN = {"": ["bench", "message"], "cluster": ["status", "rollout"], "user": ["whoami"]}
+"""The commands that the help does not list, by their parent."""
 OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster", "cluster_id"}
 """Labels whose values are names of things; the others have a fixed set."""
 PROSE = {"description", "summary", "title", "example", "examples", "version"}
@@ -80,7 +80,9 @@ def commands(binary: Path) -> dict[str, Any]:
                     about[CLIENT] = "as at quartermaster"
                 listed = "".join(re.findall(r"^(?:\w+ c|C)ommands:\n((?:  .*\n)+)", text, re.MULTILINE))
                 names = re.findall(r"^  (\w[\w-]*)", listed, re.MULTILINE)
-                names += [name for name in HIDDEN if not words and name not in names]
+                hidden = [name for name in HIDDEN.get(" ".join(words), []) if name not in names]
+                # An older release may not have the command yet.
+                names += [name for name in hidden if run(binary, *words, name, "--help", check=False).returncode == 0]
                 following += [(*words, name) for name in names if name != "help"]
             level = following
     return found

@@ -21,8 +21,8 @@ async fn a_new_cluster_needs_a_license_and_a_backup() {
     cluster.begin();
     let list: Value = serde_json::from_str(&cluster.ask_as("admin", "GET", "/api/v1/attention", "").await.1).unwrap();
     assert_eq!(lines(&list["items"], &["severity", "kind"]), ["WARN no_license", "WARN no_backup"]);
-    // `license list` shows the built-in license as valid, so the item must not deny that it exists.
-    assert_eq!(list["items"][0]["text"], "no valid license is installed, apart from the built-in one");
+    assert_eq!(list["items"][0]["text"], "no valid license is installed");
+    assert_eq!(lines(&list["items"], &["remedy"]), ["install_license", "edit_settings"]);
 }
 
 #[tokio::test]
@@ -47,6 +47,9 @@ async fn at_most_three_items_of_one_kind_are_listed() {
         estate.report(name, 2).await;
     }
     assert_eq!(listed(&estate).await[..4], ["a", "b", "c", "null"].map(|name| format!("pool_over_quota {name}")));
+
+    let remedies = lines(&estate.get("attention").await["items"], &["remedy", "target"]);
+    assert_eq!(remedies[2..4], ["raise_quota c", "list_messages pool_over_quota"]);
 }
 
 async fn unmatched(estate: &Estate) -> Vec<String> {
@@ -88,6 +91,8 @@ async fn a_pool_entry_that_matches_only_a_label_or_another_spelling_is_named() {
             unmatched(&estate).await,
             [format!("pool web lists {entry}, which matches only {what} of slave {slave}")]
         );
+        let remedies = lines(&estate.get("attention").await["items"], &["name", "remedy", "target"]);
+        assert!(remedies.contains(&format!("web move_slave {slave}")), "{remedies:?}");
 
         estate.ask(200, "PATCH pools/web", json!({"slaves": [entry, slave]})).await;
         assert!(unmatched(&estate).await.is_empty());

@@ -181,7 +181,9 @@ impl AgentCommand {
                 let request = Request::agents().query("all", true);
                 let agents =
                     search.list(&context.client.connect()?, request, |agent: &types::Agent| vec![&agent.host]).await?;
-                context.out.if_empty("no agents found").list(&agents, &AGENTS)
+                let if_empty =
+                    "no agents with counters or a gate found; for the others, see `slave list` and `source list`";
+                context.out.if_empty(if_empty).list(&agents, &AGENTS)
             }
             AgentSubcommand::Forget { host } => {
                 context.client.connect()?.forget_agents(&host).await?;

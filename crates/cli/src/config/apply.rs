@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_types::api::OLD_AGENTS_WARNING;
+use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 
@@ -157,7 +157,7 @@ impl Apply {
         }
         let passwords = inputs::passwords(&wanted, &found, dir)?;
         let objects = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords)?;
-        let mut warnings = side_effects(&found, &objects);
+        let mut warnings = side_effects(client, &found, &objects).await;
         for (name, binding) in bindings::in_file(&wanted) {
             if objects.steps.iter().any(|step| step.kind == Kind::Seats && step.name == *name) {
                 let why = bind::obstacle(client, &binding).await;
@@ -170,7 +170,7 @@ impl Apply {
 }
 
 /// Returns the consequences of a plan that its steps do not show.
-fn side_effects(found: &Current, plan: &Ordered) -> Vec<String> {
+async fn side_effects(client: &Client, found: &Current, plan: &Ordered) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
         .filter(|step| found.used_pools.contains(&step.name))
@@ -178,7 +178,7 @@ fn side_effects(found: &Current, plan: &Ordered) -> Vec<String> {
         .collect();
     let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
     if changes.any(|change| change.field == "warn_only" && change.after == true) {
-        warnings.push(OLD_AGENTS_WARNING.to_owned());
+        warnings.extend(crate::warnings::of_attention_item(client, OLD_AGENTS).await);
     }
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();

@@ -1,7 +1,7 @@
 //! The options and commands for a pool's gate.
 
 use clap::Args;
-use quartermaster_client::types::{GateOpening, OLD_AGENTS_WARNING, Percent};
+use quartermaster_client::types::{GateOpening, Percent};
 use quartermaster_client::{Client, Request};
 
 use super::{Context, Failure, pool, warnings};
@@ -24,9 +24,9 @@ pub(super) struct GateArgs {
 
 impl GateArgs {
     /// Returns `near_at`, `close_at` and `warn_only` for a request, and warns about agents that would ignore the last.
-    pub(super) fn into_fields(self) -> (Option<Percent>, Option<Percent>, Option<bool>) {
+    pub(super) async fn into_fields(self, client: &Client) -> (Option<Percent>, Option<Percent>, Option<bool>) {
         if self.warn_only {
-            warnings::warn(OLD_AGENTS_WARNING);
+            warnings::old_agents(client).await;
         }
         (self.near_at, self.close_at, (self.warn_only || self.enforce).then_some(self.warn_only))
     }
@@ -53,7 +53,7 @@ impl Open {
         }
 
         let pool = client.send(Request::open_gate(&self.name, &GateOpening { until: self.until })).await?.json()?;
-        warnings::warn(OLD_AGENTS_WARNING);
+        warnings::old_agents(client).await;
         context.out.one(&pool, &pool::FIELDS)
     }
 }

@@ -1,4 +1,4 @@
-//! `message`: lists the cluster's current warnings and violations.
+//! `message`: lists the messages about licenses, pools and slaves, of which `status` shows only the first few.
 
 use clap::Subcommand;
 use quartermaster_client::Request;
@@ -44,11 +44,15 @@ impl MessageCommand {
         let MessageCommand::List { severity, category } = self;
         warnings::not_one_of("severity", severity.as_deref(), Category::ALL.map(Category::severity));
         warnings::not_one_of("category", category.as_deref(), Category::ALL.map(Category::name));
+        let is_filtered = severity.is_some() || category.is_some();
         let request = Request::messages().query("all", true).maybe("severity", severity).maybe("category", category);
         let request = request.maybe("plain", context.out.is_table().then_some(true));
         let messages = Response::<Page<Message>>::to(request, &context.client.connect()?).await?;
         if !context.out.is_table() {
             return context.out.list(&messages.json, &COLUMNS);
+        }
+        if !is_filtered {
+            context.out.say("note: messages cover only some problems; for all of them, run: quartermaster status");
         }
         let table = || grid(&["URGENCY", "CATEGORY", "TEXT"], messages.items.iter().map(row).collect(), &[]);
         context.out.if_empty("no messages found").either(&messages.json, table)
@@ -56,10 +60,6 @@ impl MessageCommand {
 }
 
 fn row(message: &Message) -> Vec<String> {
-    let urgency = match message.severity {
-        Severity::Error => "problem",
-        Severity::Info => "act today",
-        _ => "warning",
-    };
+    let urgency = if message.severity == Severity::Error { "problem" } else { "warning" };
     vec![urgency.to_owned(), plain(&message.category), format_cell(&message.text, Kind::Message)]
 }

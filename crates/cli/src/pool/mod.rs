@@ -182,7 +182,7 @@ impl PoolCommand {
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
-                let (near_at, close_at, warn_only) = gate.into_fields();
+                let (near_at, close_at, warn_only) = gate.into_fields(&client).await;
                 let description = description.unwrap_or_default();
                 let slaves = members(&client, slaves).await?;
                 let request = Request::create_pool(&NewPool {
@@ -210,7 +210,7 @@ impl PoolCommand {
                 gate,
                 replay,
             } => {
-                let (near_at, close_at, warn_only) = gate.into_fields();
+                let (near_at, close_at, warn_only) = gate.into_fields(&client).await;
                 let owner = (no_owner || owner.is_some()).then_some(owner);
                 let mut changes = PoolChanges {
                     quota,

@@ -201,8 +201,7 @@ const POOLS: &[Action] = &[
             field("close_at", "Close at", Kind::Name, "The share of the quota at which the gate closes, such as 98%."),
             field("warn_only", "Warn only", Kind::Flag, "Never close the gate."),
         ],
-        effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode. Agents \
-            of version 0.4 ignore all of these settings.",
+        effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
         then: Then::Page("pool"),
         ..action("edit-gate", "Edit gate", "Edit gate", "editPool")
     },
@@ -214,8 +213,7 @@ const POOLS: &[Action] = &[
             Kind::NameOrNull,
             "A duration such as 2h, or a time such as 2026-11-30 18:00. Leave empty for the end of the license day.",
         )],
-        effect: "The pool's logs pass even if its budget is spent, and still count against the license. Agents of \
-            version 0.4 ignore this.",
+        effect: "The pool's logs pass even if its budget is spent, and still count against the license.",
         then: Then::Page("pool"),
         ..action("open-gate", "Open gate", "Open gate", "openGate")
     },

@@ -7,6 +7,7 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::login::check_password;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 
@@ -17,7 +18,7 @@ use super::{Values, asked_for, edits, preview, slaves, token};
 use crate::api::{self, Call, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
-use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable};
+use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable, sentence};
 use crate::visit::Visit;
 
 /// The idempotency key, so that a form that is submitted twice is applied once.
@@ -225,6 +226,10 @@ impl<'a> Draft<'a> {
             Page::form(self.screen, &title).lead(format!("{} {}", self.current.details, action.effect).trim());
         if let Some(notice) = token::notice(self.visit).filter(|_| self.creates_token()) {
             page = page.notice(notice);
+        }
+        if matches!(action.id, "edit-gate" | "open-gate") {
+            let old_agents = self.visit.attention.iter().flatten().find(|item| item.kind == OLD_AGENTS);
+            page = page.notice(old_agents.map(|item| Notice::new(Tone::Warning, sentence(&item.text))));
         }
         let mut preview = match problem.or_else(|| self.read_only()) {
             Some(problem) => Err(problem),

@@ -1,6 +1,6 @@
 //! The list of items that need attention, shown on the Today screen and in the header of every page.
 
-use quartermaster_types::api::{AttentionItem, Severity, Topic};
+use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
 
 use super::licenses;
 use crate::view::{Cell, Summary, Table, Tone, sentence};
@@ -35,15 +35,19 @@ pub(super) const fn tone(severity: Severity) -> Tone {
 
 pub(super) fn level(severity: Severity) -> Cell {
     let word = match severity {
-        Severity::Error => "error",
+        Severity::Error => "problem",
         Severity::Warn => "warning",
-        _ => "notice",
+        _ => "note",
     };
     Cell::badge(tone(severity), word)
 }
 
 /// Returns a link to the page for an item's next step.
 fn place(visit: &Visit, item: &AttentionItem) -> Cell {
+    if item.remedy == Some(Remedy::ListMessages) {
+        return Cell::text("Show all").link(visit.page("messages").with("category", &item.kind));
+    }
+
     let screen = |title, page| Cell::text(title).link(visit.page(page));
     match (item.topic, item.name.as_deref()) {
         (Topic::License, Some(id)) => licenses::link(visit, "License", id),
@@ -60,10 +64,7 @@ fn place(visit: &Visit, item: &AttentionItem) -> Cell {
         }
         (Topic::Stack, _) => screen("Usage", "usage"),
         (Topic::Pool, None) => Cell::text("Pools").link(visit.page("pools").with("sort", "pools.-Used today")),
-        (Topic::Slave, None) => {
-            let state = if item.kind == "slave_silent" { "silent" } else { "orphan" };
-            Cell::text("Slaves").link(visit.page("pools").with("slaves.state", state))
-        }
+        (Topic::Slave, None) => Cell::text("Slaves").link(visit.page("pools").with("slaves.state", "silent")),
         (Topic::Seats, None) => screen("Seats", "seats"),
         _ => screen("Cluster", "cluster"),
     }

@@ -9,9 +9,9 @@ use quartermaster_types::api::{
 
 use super::{attention, licenses, pools, seats, usage};
 use crate::api::Result;
-use crate::list::{Filter, List};
+use crate::list::List;
 use crate::url::Url;
-use crate::view::{Block, Cell, Link, Page, Section, Step, Table, Tone, sentence};
+use crate::view::{Block, Cell, Page, Section, Step, Table, sentence};
 use crate::visit::Visit;
 
 /// Number of rows in each short list.
@@ -61,8 +61,7 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     if items.is_empty() {
         return Some(Section::new("").block(Block::Empty("Nothing needs attention.")));
     }
-    let section = Section::new("Needs attention").links([Link::new("Show all", visit.page("messages"))]);
-    Some(section.block(Block::Table(attention::table(visit, items))))
+    Some(Section::new("Needs attention").block(Block::Table(attention::table(visit, items))))
 }
 
 /// Returns a checklist for a new cluster, until a slave has reported or a seat has been taken.
@@ -104,7 +103,8 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
 
 fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
     let level = match message.severity {
-        Severity::Info => Cell::badge(Tone::Warning, "over quota"),
+        // A message about an exceeded quota is informational until midnight, but its attention item is a warning.
+        Severity::Info => attention::level(Severity::Warn),
         other => attention::level(other),
     };
     let about = match message {
@@ -144,21 +144,24 @@ async fn forecast(visit: &Visit) -> Option<Section> {
     (!rows.is_empty()).then(|| section.block(Block::Table(Table::new(&["Runs out", "Forecast", "Details"], rows))))
 }
 
-/// Shows the items of the "Needs attention" card, followed by all the messages that the card summarizes.
+/// Shows what needs attention or, with `category`, all the problems that one item of that list summarizes.
 pub(super) async fn messages(visit: &Visit) -> Result<Page> {
+    let page = Page::new("", "Needs attention").lead("An item disappears when its cause is resolved.");
+    let category = visit.param("category");
+    if category.is_empty() {
+        let all: api::Attention = visit.api.get(Url::api("attention")).await?;
+        return Ok(
+            page.section(Section::new("").block(attention::table(visit, &all.items).or("Nothing needs attention.")))
+        );
+    }
+
     let list = List {
-        title: "All license, pool and slave messages",
+        title: "All items of this kind",
         name: "messages",
-        only: &[("plain", "true")],
-        filters: &[Filter::Choice("severity", "Level", &["ERROR", "WARN", "INFO"])],
+        only: &[("plain", "true"), ("category", category)],
         heads: &attention::HEADS,
-        empty: "There are no messages.",
+        empty: "There are none.",
         ..List::default()
     };
-    let section = list.section(visit, |message| message_row(visit, message)).await;
-    let items = visit.attention.iter().map(|items| attention::table(visit, items).or("Nothing needs attention."));
-    Ok(Page::new("", "Needs attention")
-        .lead("An item disappears when its cause is resolved.")
-        .section(Section::new("Summary").blocks(items))
-        .section(section))
+    Ok(page.section(list.section(visit, |message| message_row(visit, message)).await))
 }

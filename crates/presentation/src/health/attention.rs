@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Severity, Timestamp, Topic};
+use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
 use super::{backup_error, disk, furthest, is_rejected, next_upgrade_step, time_problem, why_not_working};
@@ -20,7 +20,17 @@ const MAX_BACKUP_AGE_DAYS: u64 = 7;
 /// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
     let (kind, text) = (kind.to_owned(), text.into());
-    AttentionItem { severity, kind, text, next_step: String::new(), command: None, topic, name: None }
+    AttentionItem {
+        severity,
+        kind,
+        text,
+        next_step: String::new(),
+        command: None,
+        topic,
+        name: None,
+        remedy: Some(Remedy::Inspect),
+        target: None,
+    }
 }
 
 /// Builder methods for an [`AttentionItem`].
@@ -30,6 +40,9 @@ pub trait Advice {
 
     /// Sets the name of the affected object, unless it is empty.
     fn about(self, name: &str) -> Self;
+
+    /// Sets the action to offer and, unless `target` is empty, the object that it applies to.
+    fn offer(self, remedy: Remedy, target: &str) -> Self;
 }
 
 impl Advice for AttentionItem {
@@ -40,6 +53,10 @@ impl Advice for AttentionItem {
 
     fn about(self, name: &str) -> AttentionItem {
         AttentionItem { name: (!name.is_empty()).then(|| name.to_owned()), ..self }
+    }
+
+    fn offer(self, remedy: Remedy, target: &str) -> AttentionItem {
+        AttentionItem { remedy: Some(remedy), target: (!target.is_empty()).then(|| target.to_owned()), ..self }
     }
 }
 
@@ -259,7 +276,10 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
         }
         (None, Some(_)) => return None,
     };
-    Some(item.next("create a backup, and schedule regular backups in the settings", "backup save FILE"))
+    Some(
+        item.next("create a backup, and schedule regular backups in the settings", "backup save FILE")
+            .offer(Remedy::EditSettings, ""),
+    )
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Attention items about a node's disk.
 
-use quartermaster_types::api::{AttentionItem, Member, Severity, Topic};
+use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Topic};
 use quartermaster_types::quantity::human;
 
 use super::attention::warning;
@@ -28,7 +28,7 @@ fn fills_up(member: &Member) -> Option<AttentionItem> {
     let text = format!(
         "the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}"
     );
-    Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT))
+    Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
@@ -39,6 +39,7 @@ fn nearly_full(member: &Member) -> Option<AttentionItem> {
             format!("node {} is low on disk space: {} of {} free", member.name, human(free), human(total)),
         )
         .next(MAKE_ROOM, SET_LIMIT)
+        .offer(Remedy::EditSettings, "")
     })
 }
 
@@ -49,6 +50,7 @@ fn skipped_merges(member: &Member) -> Option<AttentionItem> {
             format!("node {} does not have enough disk space to compact its journal", member.name),
         )
         .next(MAKE_ROOM, SET_LIMIT)
+        .offer(Remedy::EditSettings, "")
     })
 }
 
@@ -60,14 +62,18 @@ fn short_history(member: &Member) -> Option<AttentionItem> {
         let text = format!("{keeps}: older usage records were dropped because a disk was nearly full");
         // Once the disk has been enlarged, the history grows back without further action.
         return Some(if member.disk_forecast.is_some() {
-            warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT)
+            warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, "")
         } else {
             item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("query another node for those days", "")
         });
     }
     let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
     let text = format!("{keeps}; audit records use {audit} of the {limit} retention limit");
-    Some(item(Severity::Info, Topic::Cluster, "short_past", text).next("raise the retention limit", SET_LIMIT))
+    Some(
+        item(Severity::Info, Topic::Cluster, "short_past", text)
+            .next("raise the retention limit", SET_LIMIT)
+            .offer(Remedy::EditSettings, ""),
+    )
 }
 
 #[cfg(test)]

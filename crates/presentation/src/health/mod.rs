@@ -11,6 +11,9 @@ pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 
+/// The kind of the attention item about agents that ignore the settings of gates.
+pub const OLD_AGENTS: &str = "old_agents";
+
 /// The number of voters, and how many of them are up.
 pub struct Voters {
     pub all: usize,

@@ -35,6 +35,44 @@ pub struct AttentionItem {
     /// The affected object: the name of a pool, stack, seat type or source, the id of a license or token, or the GUID
     /// of a slave. Null if the problem does not concern a single object.
     pub name: Option<String>,
+    /// The action that a user interface should offer. Absent if the node is older than 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<Remedy>,
+    /// The name or id of the object that `remedy` applies to, which can differ from `name`. Absent if it needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+}
+
+string_enum! {
+    /// An action that resolves a problem.
+    pub enum Remedy {
+        /// Look at what `topic` and `name` identify, because no single request resolves the problem.
+        Inspect = "inspect",
+        /// List the messages of the target category, which the item summarizes.
+        ListMessages = "list_messages",
+        /// Install a license.
+        InstallLicense = "install_license",
+        /// Install the successor of the target license.
+        RenewLicense = "renew_license",
+        /// Raise the quota of the target pool.
+        RaiseQuota = "raise_quota",
+        /// Open the gate of the target pool.
+        OpenGate = "open_gate",
+        /// Move the target slave into a pool.
+        MoveSlave = "move_slave",
+        /// Release one of the sessions of the target seat type.
+        ReleaseSeat = "release_seat",
+        /// Change the binding of the target seat type.
+        EditBinding = "edit_binding",
+        /// Change the cluster's settings, such as the backup schedule or the retention.
+        EditSettings = "edit_settings",
+        /// Unlock the target user.
+        UnlockUser = "unlock_user",
+        /// Change the trust rules of the target user.
+        EditTrust = "edit_trust",
+        /// Create a new token for the target user.
+        CreateToken = "create_token",
+    }
 }
 
 string_enum! {

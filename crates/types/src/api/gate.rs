@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// The warning for anyone who opens a gate or makes it warn-only.
+/// The warning for anyone who opens a gate or makes it warn-only while there are such agents.
 pub const OLD_AGENTS_WARNING: &str =
     "agents of version 0.4 ignore openings and the warn-only mode, and still close at their own threshold";
 

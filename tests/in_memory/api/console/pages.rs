@@ -99,15 +99,23 @@ async fn odd_parameters_break_no_page() {
 }
 
 #[tokio::test]
-async fn the_attention_card_links_to_a_page_with_all_its_items() {
+async fn problems_are_listed_once_and_a_summary_links_to_the_rest() {
     let desk = Desk::new().await;
     // No message exists for a seat type that is fully used, or for a missing backup.
     for target in ["/ui/", "/ui/messages"] {
         let page = desk.get(target).await;
         let main = page.text.split_once("<main").expect("has a main element").1;
         assert!(main.contains("No seat of review is available") && main.contains("No backup"), "{main}");
+        assert_eq!(main.matches("Pool web is over its quota").count(), 1, "{main}");
     }
-    desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show all");
+
+    for name in ["a", "b", "c"] {
+        desk.api("POST", "pools", json!({"name": name, "stack": "enterprise", "quota": 1, "slaves": [name]})).await;
+        desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 2}]})).await;
+    }
+    let rest = "/ui/messages?category=pool_over_quota";
+    desk.get("/ui/").await.is(200, rest);
+    desk.get(rest).await.is(200, "Pool web is over its quota");
 }
 
 #[tokio::test]

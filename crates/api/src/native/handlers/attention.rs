@@ -21,7 +21,7 @@ use super::source::attention;
 use super::usage::{forecast, late};
 use super::{Call, Result, cluster};
 use crate::native::as_of;
-use crate::native::schema::{Attention, AttentionItem, Severity, Topic};
+use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
 use crate::response::Response;
 
 /// Maximum number of items of each kind. One extra item summarizes the rest.
@@ -61,6 +61,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
         items.extend(agent::attention(state, MAX_PER_KIND));
+        items.extend(agent::outdated(state));
         items.extend(binding::attention(state, MAX_PER_KIND));
     }
     items.extend(attention::items(state, has_leader, MAX_PER_KIND));
@@ -96,8 +97,9 @@ fn no_license(state: &State) -> Option<AttentionItem> {
         valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));
     // A cluster that only monitors other license servers needs no license.
     (!has_license && state.sources.is_empty()).then(|| {
-        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed, apart from the built-in one")
+        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
             .next("trust the issuer's key, then install a license", "license add FILE")
+            .offer(Remedy::InstallLicense, "")
     })
 }
 
@@ -109,7 +111,9 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
         let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
              fix the client and unlock the account";
         let found = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
-        items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
+        items.push(
+            found.next(step, &format!("journal tail {}", option("--actor", user))).offer(Remedy::UnlockUser, user),
+        );
     }
     if let rest @ 1.. = limited.count() {
         items.push(
@@ -166,7 +170,25 @@ fn of_message(message: &MessageView) -> AttentionItem {
         Topic::Slave => &message.slave,
         _ => id.as_str(),
     };
-    item(severity, topic, message.category.name(), &message.plain).next(step, &command).about(name)
+    let (remedy, target) = remedy_of(message.category, name);
+    item(severity, topic, message.category.name(), &message.plain)
+        .next(step, &command)
+        .about(name)
+        .offer(remedy, target)
+}
+
+/// Returns the remedy for a message about the named object, and its target.
+const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
+    match category {
+        Category::LicenseExpired | Category::LicenseExpiring => (Remedy::RenewLicense, name),
+        Category::StackOverQuota | Category::LimitExceeded => (Remedy::InstallLicense, ""),
+        Category::PoolOverQuota
+        | Category::PoolWarningCount
+        | Category::PoolViolatedSlaveCount
+        | Category::LicenseWindow => (Remedy::RaiseQuota, name),
+        Category::PoolGateClosed => (Remedy::OpenGate, name),
+        Category::OrphanSlave => (Remedy::MoveSlave, name),
+    }
 }
 
 fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
@@ -183,7 +205,8 @@ fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
         Category::OrphanSlave => "slaves without a pool",
     };
     item(severity, topic, &kind, format!("more {what}: {rest}"))
-        .next("see all messages", &format!("message list --category {kind}"))
+        .next("list all of them", &format!("message list --category {kind}"))
+        .offer(Remedy::ListMessages, &kind)
 }
 
 /// Adds items for quotas and seats that are forecast to run out. Expiring licenses already have messages.
@@ -211,11 +234,18 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "buy more seats soon", &*queue),
             Basis::License(_) => continue,
         };
+        let (remedy, target) = match found.basis {
+            Basis::Pool(_) | Basis::Warnings { .. } => (Remedy::RaiseQuota, found.name),
+            Basis::NoSeats { .. } => (Remedy::ReleaseSeat, found.name),
+            Basis::Stack(_) | Basis::Seats { .. } | Basis::License(_) => (Remedy::InstallLicense, ""),
+        };
         let found = forecast::item(found, state.now);
         match items.iter().filter(|other| other.kind == kind).count() {
             0..MAX_PER_KIND => {
                 let text = found.text.trim_end_matches('.');
-                items.push(item(severity, topic, kind, text).next(step, command).about(&found.name));
+                items.push(
+                    item(severity, topic, kind, text).next(step, command).about(&found.name).offer(remedy, target),
+                );
             }
             MAX_PER_KIND => {
                 items.push(

@@ -14,7 +14,7 @@ use quartermaster_replica::Reply;
 use super::user_group;
 use crate::auth::oidc::{Claims, Provider};
 use crate::native::handlers::{Call, Result, account, bad_body, missing};
-use crate::native::schema::{AttentionItem, OidcProviderKind, Severity, Topic};
+use crate::native::schema::{AttentionItem, OidcProviderKind, Remedy, Severity, Topic};
 use crate::native::{errors, schema};
 use crate::oidc_login;
 use crate::oidc_login::SignInError;
@@ -189,10 +189,12 @@ pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item
     rules.map(|(user, rule)| {
         let text =
             format!("the jobs of strangers may be able to sign in as {user}, by the trust rule `{}`", rule.label());
-        item(Severity::Warn, Topic::Cluster, "broad_trust_rule", text).next(
-            "replace it with a rule that identifies your project, or repeat `user trust` with --broad",
-            &format!("user show -- {}", quoted(user)),
-        )
+        item(Severity::Warn, Topic::Cluster, "broad_trust_rule", text)
+            .next(
+                "replace it with a rule that identifies your project, or repeat `user trust` with --broad",
+                &format!("user show -- {}", quoted(user)),
+            )
+            .offer(Remedy::EditTrust, user)
     })
 }
 

@@ -7,7 +7,7 @@ use quartermaster_presentation::health::{Advice as _, item};
 use quartermaster_types::duration;
 
 use crate::auth::Caller;
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 const KIND: &str = "token_expiring";
 
@@ -32,4 +32,5 @@ fn named(state: &State, token: &Token) -> AttentionItem {
     item(Severity::Warn, Topic::Token, KIND, format!("token {id}{label} of {user} is in use and expires in {left}"))
         .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
         .about(&id.to_string())
+        .offer(Remedy::CreateToken, user)
 }

@@ -7,15 +7,21 @@ use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
 use quartermaster_core::domain::gate::enforcement::GateState;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::sources::one_line;
-use quartermaster_presentation::health::{Advice as _, item};
+use quartermaster_presentation::health::{Advice as _, OLD_AGENTS, item};
 
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::{AttentionItem, OLD_AGENTS_WARNING, Severity, Topic};
+
+/// Maximum time since a team's last report. After that, its agent may have been upgraded without reporting for it again.
+const MAX_IDLE_MS: u64 = 86_400_000;
+/// Maximum number of slaves that are examined, because every page of the console asks for the attention items.
+const MAX_EXAMINED: usize = 50_000;
 
 pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::AgentCheckIn>().await?;
@@ -108,4 +114,17 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
         items.push(warning(format!("more problems of agents: {rest}")).next("see all agents", "agent list"));
     }
     items
+}
+
+/// Returns an item if an agent of version 0.4 reports for a team. Such an agent does not check in, but only that version
+/// gives a `TEAM@HOST` slave an epoch that ends in `-usage`.
+pub(in crate::native) fn outdated(state: &State) -> Option<AttentionItem> {
+    let is_outdated = |slave: &Slave| {
+        slave.id.contains('@') && slave.epochs.last().is_some_and(|epoch| epoch.name.ends_with("-usage"))
+    };
+    let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
+    let slave = active.take(MAX_EXAMINED).find(|slave| is_outdated(slave))?;
+
+    let text = format!("{OLD_AGENTS_WARNING}; one of them reports for slave {}", slave.id);
+    Some(item(Severity::Info, Topic::Slave, OLD_AGENTS, text).next("upgrade those agents", "").about(&slave.id))
 }

@@ -8,7 +8,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Maximum time since a slave's last report. After that, it has probably been retired.
 const MAX_IDLE_MS: u64 = 3 * 86_400_000;
@@ -43,7 +43,7 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
         );
         let step = "move the slave into the pool; pools match a slave's exact id, and never its label";
         let command = with_name("slave move", &slave.id, &option("--to", &pool.name));
-        items.push(warning(text).next(step, &command).about(&pool.name));
+        items.push(warning(text).next(step, &command).about(&pool.name).offer(Remedy::MoveSlave, &slave.id));
     }
 
     if rest > 0 {

@@ -12,7 +12,7 @@ use quartermaster_types::duration::rough;
 
 use crate::native::handlers::{Call, Result, done, seat};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// A job that the server has not listed for this long is probably listed under another host name.
 const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
@@ -156,7 +156,8 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
             capacity(&entry.principals),
         );
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
-        let warning = item(Severity::Warn, Topic::Seats, "seat_request_too_large", text);
+        let warning =
+            item(Severity::Warn, Topic::Seats, "seat_request_too_large", text).offer(Remedy::EditBinding, name);
         Some(warning.next(step, &with_name("source holders", name, "")).about(name))
     })
 }
@@ -176,7 +177,7 @@ fn blocked(state: &State) -> impl Iterator<Item = AttentionItem> {
             entry.need.least,
         );
         let step = format!("remove the job with `seat release {}`, or ask the holders to return seats", entry.id);
-        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text);
+        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text).offer(Remedy::ReleaseSeat, name);
         Some(warning.next(&step, &with_name("source holders", name, "")).about(name))
     })
 }
