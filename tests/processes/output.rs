@@ -59,9 +59,26 @@ fn an_empty_list_prints_a_message_except_in_json_and_csv() {
 }
 
 #[test]
-fn built_in_licenses_are_not_listed_as_installed_ones() {
-    let list = Cluster::start(1).run("license list").succeeds().stdout();
-    assert!(list.contains("  built-in  ") && !list.contains("valid"), "{list}");
+fn tables_hide_vendors_until_they_are_used() {
+    let cluster = Cluster::licensed(1);
+    let cases = [
+        ("license list", "Elasticsearch basic"),
+        ("group list", "Forwarder"),
+        ("stack show enterprise", "SplunkWeb"),
+        ("user rights", "license_edit"),
+        ("user rights admin", "license_edit"),
+    ];
+    for (line, text) in cases.into_iter().chain([("license show 10TB", "SplunkWeb")]) {
+        cluster.run(line).succeeds().does_not_print(text);
+        cluster.run(&format!("{line} -o json")).succeeds().prints_to_stdout(text);
+    }
+
+    cluster.run("license grant splunk_forwarder").succeeds();
+    cluster.write("POST", "/api/v1/usage", &json!({"slave": "a", "sequence": 1, "rows": [], "levels": {"nodes": 3}}));
+    for (line, text) in cases {
+        cluster.run(line).succeeds().prints_to_stdout(text);
+    }
+    cluster.run("license list").prints_words("Elasticsearch basic built-in");
 }
 
 #[test]

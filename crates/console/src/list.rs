@@ -45,16 +45,22 @@ pub(super) struct List<'a> {
 
 impl List<'_> {
     pub(super) async fn section<T: DeserializeOwned>(self, visit: &Visit, row: impl Fn(&T) -> Vec<Cell>) -> Section {
+        self.section_without(visit, |_: &T| false, row).await
+    }
+
+    /// Like [`List::section`], but omits some items. Exports still include them.
+    pub(super) async fn section_without<T: DeserializeOwned>(
+        self,
+        visit: &Visit,
+        is_hidden: fn(&T) -> bool,
+        row: impl Fn(&T) -> Vec<Cell>,
+    ) -> Section {
         let sorting = self.sorting(visit);
         let page = if self.sorts_by(&sorting.head) {
-            self.sorted_page(visit, &sorting, row).await
+            self.sorted_page(visit, &sorting, is_hidden, row).await
         } else {
             let url = self.filtered(visit, Url::api(self.name)).with("after", self.param(visit, "after"));
-            visit.api.get(url.with("limit", ROWS)).await.map(|Page::<T> { items, next, total }| Page {
-                items: items.iter().map(row).collect(),
-                next,
-                total,
-            })
+            visit.api.get(url.with("limit", ROWS)).await.map(|page: Page<T>| rows_of(page, is_hidden, row))
         };
         match page {
             Ok(page) => {
@@ -74,6 +80,7 @@ impl List<'_> {
         &self,
         visit: &Visit,
         sorting: &Sorting,
+        is_hidden: fn(&T) -> bool,
         row: impl Fn(&T) -> Vec<Cell>,
     ) -> Result<Page<Vec<Cell>>> {
         let skipped = self.param(visit, "after").parse().unwrap_or(0).min(MAX_SORTED_ROWS - ROWS);
@@ -85,12 +92,12 @@ impl List<'_> {
             None => url.with("limit", MAX_SORTED_ROWS),
         };
         let page: Page<T> = visit.api.get(url).await?;
-        let mut rows: Vec<Vec<Cell>> = page.items.iter().map(row).collect();
+        let Page { items: mut rows, total, .. } = rows_of(page, is_hidden, row);
         if order.is_none() {
             sorting.sort(self.heads, &mut rows);
         }
         let next = (rows.len() > end).then(|| end.to_string());
-        Ok(Page { items: rows.into_iter().skip(skipped).take(ROWS).collect(), next, total: page.total })
+        Ok(Page { items: rows.into_iter().skip(skipped).take(ROWS).collect(), next, total })
     }
 
     /// The section with these rows. `next` is where the next page begins, if there is one.
@@ -158,6 +165,12 @@ impl List<'_> {
         let inputs: Vec<Input> = self.filters.iter().map(input).collect();
         (!inputs.is_empty()).then(|| Form::get(visit.here().with(&self.key("after"), ""), inputs, "Filter"))
     }
+}
+
+fn rows_of<T>(page: Page<T>, is_hidden: fn(&T) -> bool, row: impl Fn(&T) -> Vec<Cell>) -> Page<Vec<Cell>> {
+    let items: Vec<Vec<Cell>> = page.items.iter().filter(|&item| !is_hidden(item)).map(row).collect();
+    let hidden = page.items.len() - items.len();
+    Page { items, next: page.next, total: page.total.map(|total| total.saturating_sub(hidden)) }
 }
 
 /// Returns the URL with every list reset to its first page.

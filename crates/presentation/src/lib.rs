@@ -12,3 +12,4 @@ pub mod fields;
 pub mod health;
 pub mod refusal_messages;
 pub mod settings;
+pub mod vendors;

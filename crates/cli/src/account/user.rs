@@ -7,6 +7,7 @@ use clap::Subcommand;
 use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
 use quartermaster_client::{Client, Request, Secret};
 use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::vendors;
 
 use super::oidc;
 use crate::account::oidc::TrustChange;
@@ -128,7 +129,7 @@ pub(crate) enum UserCommand {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Show a user's permissions, or all permissions, along with each vendor's name for them
+    /// Show a user's permissions, or all permissions, with their names at the vendors whose licenses are in use
     Rights {
         /// User name
         name: Option<String>,
@@ -210,14 +211,7 @@ impl UserCommand {
                 Ok(())
             }
             UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
-            UserCommand::Rights { name: None } => {
-                let reply = Response::<Page<KnownRight>>::to(Request::rights(), &client).await?;
-                out.either(&reply.json, || rights_table(&reply.items))
-            }
-            UserCommand::Rights { name: Some(name) } => {
-                let reply = Response::<Rights>::to(Request::user_rights(&name), &client).await?;
-                out.either(&reply.json, || rights(&reply))
-            }
+            UserCommand::Rights { name } => show_rights(out, &client, name).await,
             UserCommand::Whoami => out.one(&client.send(Request::whoami()).await?.json()?, &WHOAMI),
         }
     }
@@ -276,20 +270,40 @@ fn lock_out(lock: &LockOut) -> String {
     format!("locked out from {address} between {since} and {until}\n")
 }
 
+async fn show_rights(out: Output, client: &Client, name: Option<String>) -> Result<(), Failure> {
+    let Some(name) = name else {
+        let reply = Response::<Page<KnownRight>>::to(Request::rights(), client).await?;
+        let is_shown = shown_vendors(out, client).await;
+        return out.either(&reply.json, || rights_table(&reply.items, is_shown));
+    };
+
+    let reply = Response::<Rights>::to(Request::user_rights(&name), client).await?;
+    let is_shown = shown_vendors(out, client).await;
+    out.either(&reply.json, || rights(&reply, is_shown))
+}
+
+/// Returns a filter for the vendors to show. A caller who may not list the licenses sees all of them.
+async fn shown_vendors(out: Output, client: &Client) -> impl Fn(&str) -> bool {
+    let licenses = if out.is_table() { client.licenses().await.ok() } else { None };
+    move |dialect: &str| licenses.as_ref().is_none_or(|licenses| vendors::is_used(dialect, licenses))
+}
+
 /// Formats a user's permissions, one per line, followed by their names in each vendor's API.
-fn rights(all: &Rights) -> String {
+fn rights(all: &Rights, is_shown: impl Fn(&str) -> bool) -> String {
     let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
-    let products = all.dialects.iter().map(|(product, its)| {
+    let products = all.dialects.iter().filter(|(product, _)| is_shown(product)).map(|(product, its)| {
         [("privileges", &its.privileges), ("roles", &its.roles)]
             .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", format_cell(names, Kind::Plain)))
             .concat()
     });
-    format!("{ours}\n{}", products.collect::<String>())
+    let theirs: String = products.collect();
+    if theirs.is_empty() { ours } else { format!("{ours}\n{theirs}") }
 }
 
 /// Formats all permissions, with a column for each vendor's names.
-fn rights_table(rights: &[KnownRight]) -> String {
-    let products: BTreeSet<&String> = rights.iter().flat_map(|right| right.dialects.keys()).collect();
+fn rights_table(rights: &[KnownRight], is_shown: impl Fn(&str) -> bool) -> String {
+    let products: BTreeSet<&String> =
+        rights.iter().flat_map(|right| right.dialects.keys()).filter(|product| is_shown(product)).collect();
     let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
     let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
     let row = |right: &KnownRight| -> Vec<String> {

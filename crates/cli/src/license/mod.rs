@@ -27,6 +27,7 @@ use quartermaster_core::signing::vendor::VendorLicense;
 use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
 use quartermaster_presentation::convert::term;
 use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::vendors;
 use serde_json::{Value, json};
 use summary::{say_other_terms, summary, table};
 
@@ -206,7 +207,10 @@ impl LicenseCommand {
                 let request = Request::licenses().query("all", true);
                 let all = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
-                    context.out.if_empty("no licenses found").either(&all.json, || table(all.items.iter()))
+                    context
+                        .out
+                        .if_empty("no licenses found")
+                        .either(&all.json, || table(all.items.iter().filter(|license| !license.unused)))
                 } else {
                     context.out.list(&all.json, &COLUMNS)
                 }
@@ -253,6 +257,9 @@ fn print_license(
             let series = fields.iter().position(|(_, at, _)| *at == pointer!(License.issue));
             fields.insert(series.map_or(0, |index| index + 1), ("Issue", "/issue_number", Kind::Plain));
         }
+    }
+    if context.out.is_table() && vendors::hides_features(license["format"].as_str().unwrap_or_default(), terms) {
+        fields.retain(|(_, at, _)| *at != volume!(features));
     }
     context.out.one(&license, &fields)?;
     say_other_terms(terms);

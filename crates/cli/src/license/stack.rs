@@ -2,10 +2,12 @@
 
 use clap::Subcommand;
 use quartermaster_client::Request;
+use quartermaster_client::types::Stack;
 use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::vendors;
 
 use crate::print::{Field, Kind};
-use crate::{Context, Failure};
+use crate::{Context, Failure, Response};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -58,7 +60,17 @@ impl StackCommand {
                 .out
                 .if_empty("no stacks found")
                 .list(&client.send(Request::stacks().query("all", true)).await?.json()?, &COLUMNS),
-            StackCommand::Show { id } => context.out.one(&client.send(Request::stack(&id)).await?.json()?, &FIELDS),
+            StackCommand::Show { id } => {
+                let stack = Response::<Stack>::to(Request::stack(&id), &client).await?;
+                let mut fields = FIELDS.to_vec();
+                if context.out.is_table()
+                    && vendors::are_default_features(&stack.features)
+                    && client.licenses().await.is_ok_and(|licenses| !vendors::is_used("splunk", &licenses))
+                {
+                    fields.retain(|(_, at, _)| *at != pointer!(Stack.features));
+                }
+                context.out.one(&stack.json, &fields)
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::projection::messages::Category;
 use quartermaster_presentation::fields::{name, names};
+use quartermaster_presentation::vendors;
 use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};
 use quartermaster_types::quantity;
 use serde_json::json;
@@ -15,13 +16,15 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, grouped, joined, sentence, words};
 use crate::visit::Visit;
 
-/// Maximum number of licenses that are marked as expiring or as expired, which is one page of the API.
-const MAX_LAPSES: usize = 10_000;
+/// Maximum number of licenses or messages that are read, which is one page of the API.
+const MAX_ITEMS: usize = 10_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let groups: api::Page<Group> = visit.api.get(Url::api("groups")).await?;
     let active = groups.items.iter().find(|group| group.active).map(|group| &group.name);
     let lapses = lapses(visit).await?;
+    let has_other_groups = groups.items.iter().any(|group| !group.active && vendors::is_group_used(group));
+    let shows_groups = has_other_groups || vendors::is_used("splunk", &installed(visit).await?);
     let licenses = List {
         title: "Installed",
         name: "licenses",
@@ -31,26 +34,34 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         sorted_by: "Expires",
         ..List::default()
     };
-    let licenses = licenses.section(visit, |license: &License| {
-        let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
-        let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
-        let state = match lapses.contains_key(&license.id) {
-            false if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
-            lapses => installed_state(license, lapses),
-        };
-        vec![
-            link(visit, name(license), &license.id).note(&license.owner),
-            state,
-            gives(visit, license),
-            visit.clock.end(license.expires),
-            Cell::text(words(&license.format)),
-        ]
-    });
+    let licenses = licenses.section_without(
+        visit,
+        |license: &License| license.unused,
+        |license: &License| {
+            let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
+            let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
+            let state = match lapses.contains_key(&license.id) {
+                false if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
+                lapses => installed_state(license, lapses),
+            };
+            vec![
+                link(visit, name(license), &license.id).note(&license.owner),
+                state,
+                gives(visit, license),
+                visit.clock.end(license.expires),
+                Cell::text(words(&license.format)),
+            ]
+        },
+    );
     Ok(Page::new("licenses", "Licenses")
         .links(visit.actions(&["install-license"], ""))
         .section(licenses.await)
-        .section(group_section(visit, &groups.items).half())
+        .section(shows_groups.then(|| group_section(visit, &groups.items).half()))
         .section(keys(visit).await.half()))
+}
+
+pub(super) async fn installed(visit: &Visit) -> Result<Vec<License>> {
+    Ok(visit.api.get::<api::Page<License>>(Url::api("licenses").with("limit", MAX_ITEMS)).await?.items)
 }
 
 /// Returns the messages about licenses that expire soon, or have expired, without a renewal. The keys are license ids.
@@ -58,7 +69,7 @@ async fn lapses(visit: &Visit) -> Result<BTreeMap<String, Message>> {
     let mut all = BTreeMap::new();
     for category in [Category::LicenseExpiring, Category::LicenseExpired] {
         let url = Url::api("messages").with("category", category.name()).with("plain", true);
-        let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_LAPSES)).await?;
+        let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_ITEMS)).await?;
         all.extend(messages.items.into_iter().filter_map(|message| Some((message.license.clone()?, message))));
     }
     Ok(all)
@@ -75,8 +86,7 @@ fn installed_state(license: &License, lapses: bool) -> Cell {
 
 /// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.
 fn group_section(visit: &Visit, groups: &[Group]) -> Section {
-    let (used, unused): (Vec<&Group>, Vec<&Group>) =
-        groups.iter().partition(|group| group.active || !group.stacks.is_empty());
+    let (used, unused): (Vec<&Group>, Vec<&Group>) = groups.iter().partition(|group| vendors::is_group_used(group));
     let activate = |group: &Group| Cell::links(visit.actions(&["activate-group"], &group.name));
     let used = used.into_iter().map(|group| {
         let state = if group.active { Cell::badge(Tone::Good, "active") } else { Cell::badge(Tone::Info, "inactive") };
@@ -128,11 +138,11 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         )
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)));
+    let hides_features = vendors::hides_features(&license.format, &license.terms);
     let terms = all[name!(License.terms)].as_array().into_iter().flatten();
     Ok(terms.filter_map(|term| term.as_object()).fold(page, |page, term| {
-        page.section(
-            Section::new("Term").half().block(Block::facts(term.iter().map(|(name, value)| field(name, value)))),
-        )
+        let shown = term.iter().filter(|(name, _)| !hides_features || name.as_str() != "features");
+        page.section(Section::new("Term").half().block(Block::facts(shown.map(|(name, value)| field(name, value)))))
     }))
 }
 

@@ -1,8 +1,10 @@
 //! The People screen and the page of a single user: users, groups, roles and tokens.
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_presentation::vendors;
 use quartermaster_types::api::{OidcProvider, OidcStatus, Rights, Role, Slave, Token, TokenKind, User, UserGroup};
 
+use super::licenses;
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
@@ -168,11 +170,6 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         ("Monitors only", Cell::text(user.source.as_deref().unwrap_or_default())),
         ("Created", visit.clock.time(user.created)),
     ];
-    let products = rights
-        .dialects
-        .iter()
-        .map(|(product, its)| vec![Cell::text(words(product)), Cell::names(&its.roles), Cell::names(&its.privileges)]);
-    let products = Block::Table(Table::new(&["Product", "Roles", "Privileges"], products));
     let lock_outs = is_locked(&user).then(|| {
         let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
         Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
@@ -187,9 +184,24 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         .links(visit.actions(actions, name))
         .section(lock_outs)
         .section(Section::new("Account").half().block(Block::facts(facts)))
-        .section(Section::new("Equivalent vendor permissions").half().block(products))
+        .section(vendor_permissions(visit, &rights).await)
         .section(sign_in(visit, &user))
         .section(tokens(visit, name).await))
+}
+
+/// Shows what a user's permissions are called at the vendors whose licenses are in use.
+async fn vendor_permissions(visit: &Visit, rights: &Rights) -> Option<Section> {
+    let installed = licenses::installed(visit).await.ok()?;
+    let used = rights.dialects.iter().filter(|(product, _)| vendors::is_used(product, &installed));
+    let rows: Vec<Vec<Cell>> = used
+        .map(|(product, its)| vec![Cell::text(words(product)), Cell::names(&its.roles), Cell::names(&its.privileges)])
+        .collect();
+    if rows.is_empty() {
+        return None;
+    }
+
+    let table = Table::new(&["Product", "Roles", "Privileges"], rows);
+    Some(Section::new("Equivalent vendor permissions").half().block(Block::Table(table)))
 }
 
 const fn is_locked(user: &User) -> bool {

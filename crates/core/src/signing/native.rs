@@ -56,7 +56,7 @@ const MAX_SEATS: u32 = 1_000_000_000;
 const VOLUME_CLAIMS: [&str; 5] = ["group", "stack", "max_violations", "window_period", "sourcetypes"];
 
 /// The features of a volume license that lists none, as in Splunk Enterprise.
-pub(super) const FEATURES: [&str; 15] = [
+pub const FEATURES: [&str; 15] = [
     "Alerting",
     "AllowDuplicateKeys",
     "Auth",

@@ -57,6 +57,10 @@ pub struct License {
     pub installed: Option<Timestamp>,
     /// The entitlements and conditions of the license.
     pub terms: Vec<Term>,
+    /// True for the built-in license that every cluster starts with, while no slave reports the gauge that it limits.
+    /// Tables omit such a license. Absent if it is false.
+    #[serde(default, skip_serializing_if = "super::request::is_default")]
+    pub unused: bool,
 }
 
 /// An entitlement or condition of a license.

@@ -66,12 +66,22 @@ async fn a_license_is_marked_until_it_is_renewed() {
 }
 
 #[tokio::test]
-async fn groups_without_a_license_are_collapsed() {
+async fn vendors_are_hidden_until_they_are_used() {
     let desk = Desk::new().await;
     let page = desk.get("/ui/licenses").await;
+    assert_eq!(rows(page.section("Installed")).len(), 1);
+    assert!(!page.text.contains("Forwarder"), "{}", page.text);
+    assert!(!desk.get("/ui/user?name=admin").await.text.contains("vendor permissions"));
+    let id = desk.read("licenses?search=Acme").await["items"][0]["id"].clone();
+    assert!(!desk.get(&format!("/ui/license?name={}", id.as_str().unwrap())).await.text.contains("AllowDuplicateKeys"));
+    desk.get("/ui/export/licenses.csv").await.is(200, "Elasticsearch basic");
+
+    desk.api("POST", "grants", json!({"grant": "splunk_forwarder"})).await;
+    let page = desk.get("/ui/licenses").await;
     let (shown, collapsed) = page.section("Groups").split_once("<details>").unwrap();
-    assert!(rows(shown).len() == 1 && shown.contains("Enterprise") && !shown.contains("Activate"), "{shown}");
-    assert!(collapsed.contains("5 groups without a license") && collapsed.contains("activate-group?name=Free"));
+    assert!(rows(shown).len() == 2 && shown.contains("Enterprise") && shown.contains("Forwarder"), "{shown}");
+    assert!(collapsed.contains("4 groups without a license") && collapsed.contains("activate-group?name=Free"));
+    assert_eq!(rows(desk.get("/ui/user?name=admin").await.section("Equivalent vendor permissions")).len(), 1);
 }
 
 #[tokio::test]

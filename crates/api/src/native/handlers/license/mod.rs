@@ -9,6 +9,7 @@ use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::usage::levels;
 use quartermaster_core::projection::groups::{self, GroupView};
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
@@ -133,7 +134,18 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
         expires: license.expires.unless_never(),
         installed: installed.then(|| license.installed.into()),
         terms: license.terms.iter().map(term).collect(),
+        unused: is_unused(license, state),
     }
+}
+
+/// The other built-in licenses only exist once somebody has asked for them.
+fn is_unused(license: &License, state: &State) -> bool {
+    if license.id != BuiltinGrant::ElasticBasic.id() {
+        return false;
+    }
+
+    let reported = levels(state);
+    license.levels().all(|limit| !reported.contains_key(limit.level.as_str()))
 }
 
 pub(in crate::native) fn list_licenses(call: &Call) -> Result {
