@@ -41,7 +41,7 @@ pub(super) enum ReportCommand {
     Verify {
         /// Report file, or - for standard input
         file: PathBuf,
-        /// Signed checkpoint that the report's records must match (repeatable)
+        /// Signed position that the report's records must match (repeatable)
         #[arg(long, value_name = "FILE")]
         checkpoint: Vec<PathBuf>,
     },
@@ -62,7 +62,7 @@ pub(super) struct Make {
     #[arg(long, conflicts_with = "person")]
     anonymous: bool,
     /// End the journal excerpt after the last day; the report is smaller, but cannot be checked against later
-    /// checkpoints
+    /// signed positions
     #[arg(long)]
     short_excerpt: bool,
 }

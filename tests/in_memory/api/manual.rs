@@ -155,8 +155,8 @@ async fn every_route_that_the_manual_names_is_documented() {
 /// `UPDATE=1` writes the page.
 #[test]
 fn the_list_of_routes_is_that_of_the_route_table() {
-    let mut list = "# Routes\n\nThe routes of the [API](api.md), below `/api/v1`, with the [right](security.md#roles-and-rights) \
-                    that each needs. \"Login\"\nis any valid credential.\n\n| route | right | what it does |\n|---|---|---|\n"
+    let mut list = "# Routes\n\nThe routes of the [API](api.md), below `/api/v1`, with the [permission](security.md#roles-and-rights) \
+                    that each needs. \"Login\"\nis any valid credential.\n\n| route | permission | what it does |\n|---|---|---|\n"
         .to_owned();
     for route in ROUTES {
         let is_about_seats = ["/api/v1/seats", "/api/v1/sessions"].iter().any(|path| route.path.starts_with(path));

@@ -103,7 +103,7 @@ async fn a_user_who_is_bound_to_a_pattern_reports_on_no_source() {
     let refusal = estate
         .ask_as("agent", 403, "POST sources/web-1/readings", json!({"kind": "splunk", "problem": "timeout"}))
         .await;
-    assert_eq!(refusal["error"]["message"], "this user is bound to web-* and cannot report on source web-1");
+    assert_eq!(refusal["error"]["message"], "this user is restricted to web-* and cannot report on source web-1");
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ async fn a_missing_right_is_named() {
     let user = json!({"name": "ann", "password": PASSWORD, "roles": ["reporter"]}).to_string();
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/users", &user).await.0, 201);
     let error = error(&cluster, "ann", "GET", "pools", "").await;
-    assert_eq!(error["message"], "this request requires the `view` right");
+    assert_eq!(error["message"], "this request requires the `view` permission");
     assert_eq!(error["numbers"], json!({"needs": "view"}));
 }
 

@@ -309,7 +309,7 @@ fn people_keep_their_accounts_when_the_issuer_changes() {
 fn an_administrator_without_a_password_does_not_replace_the_last_one() {
     let cluster = Cluster::start(1);
     cluster.run("user create robot --role admin --no-password").succeeds();
-    cluster.run("user delete admin --yes").fails().prints("last enabled user with all rights");
+    cluster.run("user delete admin --yes").fails().prints("last enabled user with all permissions");
 
     cluster.write("PUT", "/api/v1/users/robot/password", &json!({"password": "now it has one"}));
     cluster.run("user delete admin --yes").succeeds();

@@ -159,7 +159,7 @@ fn parameters(route: &Route) -> Vec<Value> {
     if !route.reads() {
         let says = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
         all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let says = "In a dry run, also return what would change (see DryRunChanges). Requires the view right.";
+        let says = "In a dry run, also return what would change (see DryRunChanges). Requires the view permission.";
         all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
         let header = |name: &str, says: &str, most: usize| {
             let schema = json!({"type": "string", "maxLength": most});

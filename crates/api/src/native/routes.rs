@@ -53,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         .operation("logout", "Revoke the token used for this request")
         .for_lapsed(),
     sync_route("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
-        .operation("whoami", "Show the current user and their rights")
+        .operation("whoami", "Show the current user and their permissions")
         .for_lapsed()
         .response(one::<schema::Identity>()),
     sync_route("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
@@ -78,7 +78,7 @@ pub static ROUTES: &[Route] = &[
         .operation("deleteUser", "Delete a user and their tokens")
         .versioned(),
     async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
-        .operation("setPassword", "Set a user's password; for other users, this requires the manage_users right")
+        .operation("setPassword", "Set a user's password; for other users, this requires the manage_users permission")
         .request(one::<schema::NewPassword>()),
     async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
         .operation("unlockUser", "Lift a user's lockouts and reset their failed login count on every node")
@@ -91,15 +91,15 @@ pub static ROUTES: &[Route] = &[
     async_route("PUT", "/api/v1/users/{name}/identity", MANAGE_USERS, |call| Box::pin(oidc::attach(call)))
         .operation(
             "attachIdentity",
-            "Let a person sign in to an existing account through a provider; requires all rights",
+            "Let a person sign in to an existing account through a provider; requires all permissions",
         )
         .request(one::<schema::NewIdentity>())
         .response(one::<schema::User>()),
     sync_route("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
-        .operation("getUserRights", "Show a user's rights and the equivalent vendor permissions")
+        .operation("getUserRights", "Show a user's permissions and the equivalent vendor permissions")
         .response(one::<schema::Rights>()),
     sync_route("GET", "/api/v1/rights", AUTHENTICATED, user_group::list_rights)
-        .operation("listRights", "List rights and the equivalent vendor permissions")
+        .operation("listRights", "List permissions and the equivalent vendor permissions")
         .response(page::<schema::KnownRight>()),
     sync_route("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
         .operation("listUserGroups", "List user groups, omitting their member lists")
@@ -136,7 +136,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::IdTokenRequest>())
         .response(one::<schema::OidcStatus>()),
     async_route("POST", "/api/v1/oidc/move", MANAGE_USERS, |call| Box::pin(oidc::move_people(call)))
-        .operation("movePeople", "Move all people of an issuer to another provider; requires all rights")
+        .operation("movePeople", "Move all people of an issuer to another provider; requires all permissions")
         .request(one::<schema::PeopleMove>())
         .response(one::<schema::MovedPeople>()),
     sync_route("GET", "/api/v1/roles", VIEW, account::list_roles)
@@ -156,7 +156,7 @@ pub static ROUTES: &[Route] = &[
         .operation("deleteRole", "Delete a role that is not in use")
         .versioned(),
     sync_route("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
-        .operation("listTokens", "List your own tokens, or all tokens if you have the manage_users right")
+        .operation("listTokens", "List your own tokens, or all tokens if you have the manage_users permission")
         .response(page::<schema::Token>())
         .query(&[LIMIT, AFTER, ALL, filter("user"), SEARCH]),
     async_route("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
@@ -425,7 +425,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
         .operation(
             "listSeatLine",
-            "List a seat type's queue in order; users without the view right see only their own entries",
+            "List a seat type's queue in order; users without the view permission see only their own entries",
         )
         .response(page::<schema::Seat>())
         .query(&[LIMIT, AFTER, ALL]),
@@ -434,7 +434,10 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::SeatDay>())
         .query(&[PERIOD, FROM, TO]),
     sync_route("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
-        .operation("listSessions", "List sessions and queue entries; users without the view right see only their own")
+        .operation(
+            "listSessions",
+            "List sessions and queue entries; users without the view permission see only their own",
+        )
         .for_lapsed()
         .response(page::<schema::Seat>())
         .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), filter("state"), SEARCH]),
@@ -513,7 +516,7 @@ pub static ROUTES: &[Route] = &[
         .query(&[PERIOD, FROM, TO, PERSON, ANONYMOUS, SHORT_EXCERPT])
         .long(),
     async_route("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
-        .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text rights")
+        .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text permissions")
         .response(Shape::Archive)
         .long(),
     async_route("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))

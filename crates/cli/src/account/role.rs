@@ -54,7 +54,7 @@ pub(crate) enum RoleCommand {
 const COLUMNS: [Field; 3] = [
     ("NAME", pointer!(Role.name), Kind::Plain),
     ("BUILT IN", pointer!(Role.builtin), Kind::Plain),
-    ("RIGHTS", pointer!(Role.rights), Kind::Plain),
+    ("PERMISSIONS", pointer!(Role.rights), Kind::Plain),
 ];
 
 impl RoleCommand {

@@ -154,7 +154,7 @@ const WHOAMI: [Field; 9] = [
     ("Signed in with", pointer!(Identity.credential), Kind::Plain),
     ("Roles", pointer!(Identity.roles), Kind::Plain),
     ("Groups", pointer!(Identity.groups), Kind::Plain),
-    ("Rights", pointer!(Identity.rights), Kind::Plain),
+    ("Permissions", pointer!(Identity.rights), Kind::Plain),
     ("Slave", pointer!(Identity.slave), Kind::Plain),
     ("Notices", pointer!(Identity.notices), Kind::Plain),
     ("Source", pointer!(Identity.source), Kind::Plain),
@@ -305,7 +305,7 @@ fn rights_table(rights: &[KnownRight], is_shown: impl Fn(&str) -> bool) -> Strin
     let products: BTreeSet<&String> =
         rights.iter().flat_map(|right| right.dialects.keys()).filter(|product| is_shown(product)).collect();
     let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
-    let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
+    let heads: Vec<&str> = std::iter::once("PERMISSION").chain(heads.iter().map(String::as_str)).collect();
     let row = |right: &KnownRight| -> Vec<String> {
         let names = products.iter().map(|product| format_cell(right.dialects.get(*product), Kind::Plain));
         std::iter::once(right.name.clone()).chain(names).collect()

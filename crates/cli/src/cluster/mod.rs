@@ -60,7 +60,7 @@ pub(super) enum ClusterCommand<S: Server> {
     Rescue(S::Rescue),
     /// Show the cluster and its members; exits with 5 if the cluster is not healthy
     Status,
-    /// Print the site id that vendors bind licenses to: a hash of the CA's public key
+    /// Print the site id that vendors issue licenses for: a hash of the CA's public key
     Site {
         /// Read the id from this CA certificate, such as operator/ca.pem, instead of from the cluster
         file: Option<PathBuf>,

@@ -86,11 +86,11 @@ pub(super) enum JournalCommand {
         /// Recompute the hash chains in a stopped node's data directory instead of querying the cluster (offline)
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
-        /// Check that the records up to this signed checkpoint are unchanged; exits with 6 otherwise
+        /// Check that the records up to this signed position are unchanged; exits with 6 otherwise
         #[arg(long, value_name = "FILE")]
         checkpoint: Option<PathBuf>,
     },
-    /// Print a signed checkpoint, which can later prove that history was not rewritten
+    /// Print a signed position, which can later prove that history was not rewritten
     Checkpoint,
 }
 

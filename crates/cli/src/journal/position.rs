@@ -1,4 +1,4 @@
-//! Signed checkpoints: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
+//! Signed positions: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::print::{Field, Kind};
 use crate::report::TIMEOUT;
 use crate::{Context, Failure, Response, Server, blocking, files, print};
 
-/// Maximum size of a checkpoint file, which contains a certificate and a few lines.
+/// Maximum size of a position file, which contains a certificate and a few lines.
 const MAX_POSITION_BYTES: usize = 64 << 10;
 
 const FIELDS: [Field; 5] = [
@@ -29,7 +29,7 @@ pub(crate) async fn print(context: &Context, client: &Client) -> Result<(), Fail
     context.out.either(&signed.json, || signed.text.clone())
 }
 
-/// Reads a checkpoint in text or JSON form and verifies its signature.
+/// Reads a signed position in text or JSON form and verifies its signature.
 pub(crate) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
     let text = files::read_text(file, MAX_POSITION_BYTES)?;
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
@@ -42,7 +42,7 @@ pub(crate) fn refused(file: &Path, why: impl ToString) -> Failure {
     Failure::refused(format!("{}: {}", file.display(), print::plain(&why.to_string())))
 }
 
-/// Checks the journal of the cluster, or of a stopped node, against a checkpoint.
+/// Checks the journal of the cluster, or of a stopped node, against a signed position.
 pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
     let position = read(file, &context.client.authority()?)?;
     let seq = position.seq;
@@ -57,11 +57,11 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
     let checked = match (data_dir, found.and_then(|found| found.digest)) {
         (Some(_), Some(_)) => "all retained records, recomputed from their contents",
         (Some(_), None) => {
-            "audit records, recomputed from their contents; the checkpoint day's usage records were deleted"
+            "audit records, recomputed from their contents; the usage records of the position's day were deleted"
         }
         (None, Some(_)) => "audit records and the stored digest, as reported by the responding node",
         (None, None) => {
-            "audit records, as reported by the responding node; the checkpoint day's usage records were deleted"
+            "audit records, as reported by the responding node; the usage records of the position's day were deleted"
         }
     };
     let output = json!({
@@ -90,7 +90,7 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Fou
     if chain.cluster_id != *position.cluster {
         let id = print::plain(&chain.cluster_id);
         context.out.say(&format!(
-            "note: this is cluster {id}; the checkpoint was signed before a restore, or by another cluster"
+            "note: this is cluster {id}; the position was signed before a restore, or by another cluster"
         ));
     }
     let audit = from_hex(&chain.audit)

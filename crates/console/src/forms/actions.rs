@@ -57,7 +57,7 @@ const LICENSE_FILE: Field = field("text", "License file", Kind::Document, "");
 const TO_POOL: Field = field("name", "To pool", Kind::Pool, "");
 const MOVING: &str = "Future reports count against the new pool. Today's usage so far stays with the old one.";
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
-const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
+const RIGHTS: Field = field(name!(Role.rights), "Permissions", Kind::Rights, "");
 const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "One user per line.");
 const ONLY_SLAVE: Field = field(
     name!(User.slave),
@@ -412,7 +412,7 @@ const PROVIDER: Field = field("provider", "Provider", Kind::Name, "Its name in t
 const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
-        effect: "You can grant only rights that you hold.",
+        effect: "You can grant only permissions that you hold.",
         ..action("create-user", "Create user", "New user", "createUser")
     },
     Action {
@@ -448,7 +448,7 @@ const PEOPLE: &[Action] = &[
             field("user", "User", Kind::NameOrNull, "Leave empty to create the token for yourself."),
             field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
         ],
-        effect: "A token has the rights of its user. It is shown only once.",
+        effect: "A token has the permissions of its user. It is shown only once.",
         then: Then::Token,
         ..action(super::token::ACTION, "Create token", "New token", "createToken")
     },
@@ -461,7 +461,7 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: Subject::New("roles"),
         fields: &[NAME, RIGHTS],
-        effect: "A role is a set of rights that you can give to users and groups.",
+        effect: "A role is a set of permissions that you can give to users and groups.",
         ..action("create-role", "Create role", "New role", "putRole")
     },
     Action {

@@ -16,7 +16,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let page = if visit.may(Right::ManageUsers) {
         page.section(users(visit).await).section(groups(visit).await).section(providers(visit).await)
     } else {
-        page.lead("Viewing other users and their groups requires the manage_users right.")
+        page.lead("Viewing other users and their groups requires the manage_users permission.")
     };
     let roles = if visit.may(Right::View) { Some(roles(visit).await) } else { None };
     Ok(page.section(roles).section(tokens(visit, "").await))
@@ -165,7 +165,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         ("State", state(&user)),
         ("Roles", Cell::names(&user.roles)),
         ("Groups", Cell::names(&user.groups)),
-        ("Rights", Cell::names(&rights.rights)),
+        ("Permissions", Cell::names(&rights.rights)),
         ("Reports only for", slave),
         ("Monitors only", Cell::text(user.source.as_deref().unwrap_or_default())),
         ("Created", visit.clock.time(user.created)),

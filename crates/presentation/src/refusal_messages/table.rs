@@ -89,10 +89,10 @@ pub fn describe(refusal: &Refusal) -> Description {
                 .command("login")
         }
         Refusal::NotAllowed { needs } => forbidden(
-            format!("this request requires the `{needs}` right"),
-            "ask an administrator for a role with that right",
+            format!("this request requires the `{needs}` permission"),
+            "ask an administrator for a role with that permission",
         )
-        .cli("ask an administrator for a role with that right; to see your current rights", "user whoami"),
+        .cli("ask an administrator for a role with that permission; to see your current permissions", "user whoami"),
         Refusal::IdempotencyMismatch { key } => entry(
             StatusCode::UNPROCESSABLE_ENTITY,
             format!("idempotency key {key} was already used for a different request"),
@@ -286,8 +286,8 @@ pub fn describe(refusal: &Refusal) -> Description {
             conflict(format!("user {user} already exists"), "choose a name that is not in use").command("user list")
         }
         Refusal::LastAdministrator { user } => conflict(
-            format!("{user} is the last enabled user with the `manage_users` right"),
-            "grant that right to another user first",
+            format!("{user} is the last enabled user with the `manage_users` permission"),
+            "grant that permission to another user first",
         )
         .command("user edit NAME --role admin"),
         Refusal::NoSuchRole { name } => describe_not_found("role", name),
@@ -305,10 +305,10 @@ pub fn describe(refusal: &Refusal) -> Description {
         )
         .command("user-group list"),
         Refusal::RightBeyondOwn { right } => forbidden(
-            format!("cannot grant the `{right}` right, because you do not have it"),
-            "ask a user who has that right",
+            format!("cannot grant the `{right}` permission, because you do not have it"),
+            "ask a user who has that permission",
         )
-        .cli("ask a user who has that right; to see your own rights", "user whoami"),
+        .cli("ask a user who has that permission; to see your own permissions", "user whoami"),
         Refusal::NoSuchUserGroup { name } => describe_not_found("user group", name),
         Refusal::NoSuchToken { name } => describe_not_found("token", name),
         Refusal::RestrictedToken {} => forbidden(
@@ -350,7 +350,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         )
         .command("user create NAME --no-password"),
         Refusal::LastFullAdministrator { user } => conflict(
-            format!("{user} is the last enabled user with all rights who can sign in without a provider"),
+            format!("{user} is the last enabled user with all permissions who can sign in without a provider"),
             "first give the role admin to another user who has a password and no trust rules",
         )
         .command("user create NAME --role admin"),
@@ -364,8 +364,10 @@ pub fn describe(refusal: &Refusal) -> Description {
             "a person can have only one account: decide which one to keep",
         ),
         Refusal::LastPassword { user } => conflict(
-            format!("{user} is the last enabled user with the `manage_users` right who can sign in without a provider"),
-            "grant that right to another user with a password first",
+            format!(
+                "{user} is the last enabled user with the `manage_users` permission who can sign in without a provider"
+            ),
+            "grant that permission to another user with a password first",
         )
         .command("user create NAME --role admin"),
 
@@ -441,7 +443,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         .cli("take a new seat", "seat take TYPE"),
         Refusal::NotYourSeat { seat } => forbidden(
             format!("seat {seat} belongs to another user"),
-            "a user with the `manage_seats` right can release it",
+            "a user with the `manage_seats` permission can release it",
         )
         .command("seat release ID"),
         Refusal::SeatTokenOnly { seat } => forbidden(

@@ -64,13 +64,13 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [User(actor.clone())],
         ),
         Refusal::NotAllowed { needs: right } => because(
-            "Each command requires a specific right.",
-            [format!("if {actor} had been given a role with the `{}` right.", right.name())],
+            "Each command requires a specific permission.",
+            [format!("if {actor} had been given a role with the `{}` permission.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::RightBeyondOwn { right } => because(
-            "Users cannot grant a right that they do not have.",
-            [format!("if {actor} had been given a role with the `{}` right.", right.name())],
+            "Users cannot grant a permission that they do not have.",
+            [format!("if {actor} had been given a role with the `{}` permission.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::IdempotencyMismatch { .. } => because(
@@ -230,7 +230,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::LastAdministrator { user } => because(
             "At least one user must be able to manage users.",
-            ["if another enabled user had held the `manage_users` right.".to_owned()],
+            ["if another enabled user had held the `manage_users` permission.".to_owned()],
             [User(user.clone()), Right(ManageUsers)],
         ),
         Refusal::NoSuchRole { role } => missing("role", role, [Roles]),
@@ -446,8 +446,8 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
             [User(user.clone())],
         ),
         OidcRefusal::LastFullAdministrator { user } => because(
-            "At least one user must keep all rights while every provider is down.",
-            ["if another enabled user with a password had held all rights.".to_owned()],
+            "At least one user must keep all permissions while every provider is down.",
+            ["if another enabled user with a password had held all permissions.".to_owned()],
             [User(user.clone())],
         ),
         OidcRefusal::Banned => because(
@@ -462,7 +462,7 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
         ),
         OidcRefusal::LastPassword { user } => because(
             "At least one user must be able to manage users while every provider is down.",
-            ["if another enabled user with a password had held the `manage_users` right.".to_owned()],
+            ["if another enabled user with a password had held the `manage_users` permission.".to_owned()],
             [User(user.clone()), Right(ManageUsers)],
         ),
     }

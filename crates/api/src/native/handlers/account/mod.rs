@@ -281,7 +281,7 @@ pub(in crate::native) async fn put_role(call: &mut Call) -> Result {
     let rights = request.rights.iter().map(|name| {
         let right = Right::ALL.into_iter().find(|right| right.name() == name);
         right.ok_or_else(|| {
-            bad_body(format!("unknown right: {}", quartermaster_presentation::refusal_messages::truncate(name)))
+            bad_body(format!("unknown permission: {}", quartermaster_presentation::refusal_messages::truncate(name)))
         })
     });
     let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights.collect::<Result<_>>()? };

@@ -19,7 +19,7 @@ pub(in crate::native) fn items(state: &State, caller: &Caller, max_named: usize)
     if others > 0 {
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
-        let step = "a user with the `manage_users` right can list and replace them";
+        let step = "a user with the `manage_users` permission can list and replace them";
         items.push(item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list"));
     }
     items

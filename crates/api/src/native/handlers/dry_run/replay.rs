@@ -150,7 +150,7 @@ fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
     }
     let refused: u64 = replayed.types.values().map(|shrunk| shrunk.refused).sum();
     if refused > 0 && !may_see_who {
-        replay.notes.push("Listing these requests requires the `read_journal` right.".to_owned());
+        replay.notes.push("Listing these requests requires the `read_journal` permission.".to_owned());
         return;
     }
     if refused > MAX_LISTED_REFUSALS as u64 {

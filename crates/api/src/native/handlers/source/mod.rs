@@ -105,9 +105,13 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
-        message: format!("this user is bound to {} and cannot report on source {}", truncate(&own), truncate(&asked)),
+        message: format!(
+            "this user is restricted to {} and cannot report on source {}",
+            truncate(&own),
+            truncate(&asked)
+        ),
         numbers: numbers.numbers(),
-        hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
+        hint: "restrict the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,
     };
     Ok(Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
