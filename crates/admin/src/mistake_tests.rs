@@ -41,7 +41,7 @@ fn accepts(argument: &Arg, value: &str) -> bool {
 /// Returns the corrected error of a command line, or `None` if it is valid.
 fn error_of(line: &str) -> Option<clap::Error> {
     let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-    Cli::parse_without_variables(words.clone()).err().map(|error| tips::correct(error, &words))
+    Cli::parse_without_variables(words.clone()).err().map(|error| tips::correct(error, &Cli::command(), &words))
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn no_wrong_verb_suggests_a_destructive_command() {
         for verb in LIKELY_VERBS.split(' ').map(str::to_owned).chain(typos) {
             let words: Vec<String> = path.split(' ').map(str::to_owned).chain([verb]).collect();
             let Err(error) = root.try_get_matches_from_mut(words.clone()) else { continue };
-            let error = tips::correct(error, &words);
+            let error = tips::correct(error, &tree, &words);
             let Some(ContextValue::Strings(names)) = error.get(ContextKind::SuggestedSubcommand) else { continue };
 
             // The help text decides what is destructive, so that a command missing from the list in `tips` is found.
@@ -127,4 +127,48 @@ fn expected_commands_that_do_not_exist_are_explained() {
         let text = error_of(&format!("quartermaster {line}")).expect(line).to_string();
         assert!(text.contains(tip) && !text.contains("remove") && !text.contains("revoke"), "{text}");
     }
+}
+
+#[test]
+fn guessed_commands_lead_to_the_real_ones() {
+    for (line, tip) in [
+        ("backup restore eu.backup", "'cluster restore --help'"),
+        ("backup create eu.backup", "'save'"),
+        ("license install acme.lic", "'add'"),
+        ("pool get web", "'show'"),
+        ("pool -o json get web", "'show'"),
+        ("pool update web", "'edit'"),
+        ("pool craete web", "'create'"),
+        ("settings get", "'show'"),
+        ("group create ops", "'user-group --help'"),
+        ("node list", "'cluster members'"),
+        ("logs", "'journal tail'"),
+    ] {
+        let text = error_of(&format!("quartermaster {line}")).expect(line).to_string();
+        assert!(text.contains(tip), "{line}: {text}");
+    }
+}
+
+#[test]
+fn no_guessed_read_suggests_a_write() {
+    let mut root = Cli::command();
+    let tree = Cli::command();
+    let mut suggestions = 0;
+    for (path, parent) in subcommands(&tree, "quartermaster") {
+        for verb in "cat count describe find gett get info list lst query read see show state stats view".split(' ') {
+            let words: Vec<String> = path.split(' ').chain([verb]).map(str::to_owned).collect();
+            let Err(error) = root.try_get_matches_from_mut(words.clone()) else { continue };
+            let error = tips::correct(error, &tree, &words);
+            let Some(ContextValue::Strings(names)) = error.get(ContextKind::SuggestedSubcommand) else { continue };
+
+            // The help text decides what is a read, so that a wrong entry in the lists of `tips` is found.
+            for command in names.iter().filter_map(|name| parent.find_subcommand(name)) {
+                let about = command.get_about().unwrap().to_string();
+                let reads = ["Check", "Explain", "Inspect", "List", "Print", "Show", "Verify"];
+                assert!(reads.iter().any(|word| about.starts_with(*word)), "{words:?}: {error}");
+                suggestions += 1;
+            }
+        }
+    }
+    assert!(suggestions > 100, "only {suggestions} guesses got a suggestion");
 }

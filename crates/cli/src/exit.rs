@@ -204,7 +204,7 @@ impl From<ClientError> for Failure {
                 (Exit::Unhealthy, Some(format!("try again in {} s", wait.as_secs())))
             }
             ClientError::NotServed { retry_after: None, .. } => {
-                (Exit::Unhealthy, Some("see which nodes are up: quartermaster cluster status".to_owned()))
+                (Exit::Unhealthy, Some("see which nodes are up: quartermaster cluster members".to_owned()))
             }
             ClientError::Unknown { .. } => {
                 (Exit::Unhealthy, Some("check whether the change was applied before you try again".to_owned()))

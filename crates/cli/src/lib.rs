@@ -263,7 +263,7 @@ impl<S: Server> Cli<S> {
     #[must_use]
     pub fn main(server: S) -> ExitCode {
         let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into()).collect();
-        let cli = match Self::try_parse().map_err(|error| tips::correct(error, &arguments)) {
+        let cli = match Self::try_parse().map_err(|error| tips::correct(error, &Self::command(), &arguments)) {
             Ok(cli) => cli,
             Err(error) if is_help(&error) => {
                 let help = help::for_terminal(Self::command()).try_get_matches().err().unwrap_or(error);

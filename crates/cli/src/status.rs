@@ -67,7 +67,7 @@ impl Status {
         context.out.either(&status, || all.text(problems.is_empty(), &attention))?;
         match problems.first() {
             None => Ok(()),
-            Some(problem) => Err(Failure::unhealthy(problem.clone()).hint("see quartermaster cluster status")),
+            Some(problem) => Err(Failure::unhealthy(problem.clone()).hint("see quartermaster cluster members")),
         }
     }
 }

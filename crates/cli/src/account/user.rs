@@ -31,8 +31,7 @@ Examples:
   quartermaster user unlock jane
   quartermaster user edit jane --disable
   quartermaster user delete jane
-  quartermaster user rights jane
-  quartermaster user whoami";
+  quartermaster user rights jane";
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
@@ -135,6 +134,7 @@ pub(crate) enum UserCommand {
         name: Option<String>,
     },
     /// Show the current user and their permissions
+    #[command(hide = true, after_help = "Examples:\n  quartermaster user whoami")]
     Whoami,
 }
 

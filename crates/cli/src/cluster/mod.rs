@@ -28,7 +28,6 @@ use crate::warnings;
 const EXAMPLES: &str = "\
 Examples:
   quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
-  quartermaster cluster status
   quartermaster cluster members
   quartermaster cluster prepare --replace n2.example
   quartermaster cluster promote n4
@@ -59,6 +58,7 @@ pub(super) enum ClusterCommand<S: Server> {
     /// Recover from one surviving disk when a majority of the nodes is permanently lost (offline)
     Rescue(S::Rescue),
     /// Show the cluster and its members; exits with 5 if the cluster is not healthy
+    #[command(hide = true, after_help = "Examples:\n  quartermaster cluster status")]
     Status,
     /// Print the site id that vendors issue licenses for: a hash of the CA's public key
     Site {
@@ -104,6 +104,7 @@ pub(super) enum ClusterCommand<S: Server> {
     /// Show the progress of an upgrade; with --finalize, activate the new version's rules
     Upgrade(upgrade::Upgrade),
     /// Replace outdated Kubernetes pods one at a time, without losing the majority; the Helm chart runs this
+    #[command(hide = true)]
     Rollout(rollout::Rollout),
     /// Compare cluster time with the nodes' clocks; with --accept, set cluster time to match the clocks
     Time(time::Time),

@@ -45,7 +45,7 @@ impl HeadroomArgs {
             return Ok(());
         }
         let denied = format!("this user cannot report for {}", headroom.denied.join(", "));
-        Err(Failure::new(Exit::NotAllowed, denied).hint("see quartermaster user whoami"))
+        Err(Failure::new(Exit::NotAllowed, denied).hint("see quartermaster whoami"))
     }
 }
 

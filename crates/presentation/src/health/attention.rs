@@ -111,7 +111,7 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
-        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster status"));
+        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members"));
     };
     if cluster.removed {
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);

@@ -92,7 +92,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("this request requires the `{needs}` permission"),
             "ask an administrator for a role with that permission",
         )
-        .cli("ask an administrator for a role with that permission; to see your current permissions", "user whoami"),
+        .cli("ask an administrator for a role with that permission; to see your current permissions", "whoami"),
         Refusal::IdempotencyMismatch { key } => entry(
             StatusCode::UNPROCESSABLE_ENTITY,
             format!("idempotency key {key} was already used for a different request"),
@@ -308,7 +308,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("cannot grant the `{right}` permission, because you do not have it"),
             "ask a user who has that permission",
         )
-        .cli("ask a user who has that permission; to see your own permissions", "user whoami"),
+        .cli("ask a user who has that permission; to see your own permissions", "whoami"),
         Refusal::NoSuchUserGroup { name } => describe_not_found("user group", name),
         Refusal::NoSuchToken { name } => describe_not_found("token", name),
         Refusal::RestrictedToken {} => forbidden(
