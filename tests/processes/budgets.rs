@@ -119,7 +119,7 @@ fn an_agent_that_only_watches_files_says_that_its_pool_is_over() {
 #[test]
 fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
     let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
-    cluster.run("pool create web --quota 1000 --slave web@* --warn-only").succeeds().prints_to_stderr("version 0.4");
+    cluster.run("pool create web --quota 1000 --slave web@* --warn-only").succeeds().does_not_print("version 0.4");
     let tables = format!(
         "ephemeral = true\n{}[gate]\nfile = {:?}\ncheck_interval_ms = 100\nclose_at = '50%'",
         shipper.counter(&cluster),
@@ -139,7 +139,7 @@ fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
     }
     wait_for_output("journal tail --kind change_gate -o json", "closed");
 
-    cluster.run("pool open web --until 2h").succeeds().prints_to_stderr("version 0.4");
+    cluster.run("pool open web --until 2h").succeeds().does_not_print("version 0.4");
     wait_for_output("pool list", "open until 2");
     assert_contains(&read(&cluster, "teams.csv"), "web,open,0");
     cluster.run("pool open web --cancel").succeeds();
@@ -154,7 +154,7 @@ fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
 fn config_apply_sets_the_thresholds() {
     let cluster = Cluster::licensed(1);
     let file = "[pools.web]\nquota = 1000\nclose_at = '80%'\nwarn_only = true";
-    apply(&cluster, file, "--yes").succeeds().prints_to_stderr("version 0.4");
+    apply(&cluster, file, "--yes").succeeds().does_not_print("version 0.4");
     apply(&cluster, file, "--check").succeeds();
     assert_contains(&export(&cluster), "near_at = \"72%\"\nclose_at = \"80%\"\nwarn_only = true");
     apply(&cluster, "pools.web.near_at = '85%'", "--yes").fails().prints("nothing was changed");

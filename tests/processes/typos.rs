@@ -258,7 +258,8 @@ fn overruling_a_gate_warns_of_old_agents() {
 
     let report = json!({"slave": "web@a", "epoch": "A-usage", "sequence": 1, "rows": [{"bytes": 1}]});
     cluster.write("POST", "/api/v1/usage", &report);
-    for line in ["pool edit web --warn-only", "pool open web"] {
+    fs::write(cluster.path("file.toml"), "[pools.shop]\nquota = '1GB'\nwarn_only = true\n").unwrap();
+    for line in ["pool edit web --warn-only", "pool open web", "config apply file.toml --yes"] {
         assert_warns(&cluster, line, &["reports for slave web@a"]);
     }
 }

@@ -164,7 +164,7 @@ fn no_guessed_read_suggests_a_write() {
             // The help text decides what is a read, so that a wrong entry in the lists of `tips` is found.
             for command in names.iter().filter_map(|name| parent.find_subcommand(name)) {
                 let about = command.get_about().unwrap().to_string();
-                let reads = ["Check", "Explain", "Inspect", "List", "Print", "Show", "Verify"];
+                let reads = ["Check", "Explain", "Inspect", "List", "Print", "Read", "Show", "Verify"];
                 assert!(reads.iter().any(|word| about.starts_with(*word)), "{words:?}: {error}");
                 suggestions += 1;
             }

@@ -40,6 +40,7 @@ const LICENSE_COLUMNS: &[&str] = &[
     name!(License.terms),
     "quota_bytes",
     "seats",
+    name!(License.unused),
 ];
 
 const WATCHED_COLUMNS: &[&str] = &[

@@ -93,7 +93,7 @@ def agrees(found: float | None, wanted: float | expected.Between | None) -> bool
 
 def panel_differences(prometheus: str, node: Member, panels: list[Json]) -> Iterator[str]:
     wanted = expected.all_panels(node)
-    titles = [RENAMED.get(panel["title"], panel["title"]) for panel in panels]
+    titles = [RENAMED.get(panel["title"]) or str(panel["title"]) for panel in panels]
     for title in sorted(set(titles) ^ (wanted.keys() | expected.NOT_IN_THE_API)):
         yield f"{title}: the panel must be both on a dashboard and in expected.py"
 

@@ -178,7 +178,7 @@ async fn side_effects(client: &Client, found: &Current, plan: &Ordered) -> Vec<S
         .collect();
     let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
     if changes.any(|change| change.field == "warn_only" && change.after == true) {
-        warnings.extend(crate::warnings::of_attention_item(client, OLD_AGENTS).await);
+        warnings.extend(warnings::of_attention_item(client, OLD_AGENTS).await);
     }
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
