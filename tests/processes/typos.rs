@@ -89,20 +89,13 @@ fn names_that_look_like_patterns_or_lists_get_a_warning() {
         ("user create a --no-password --slave web-*", &[]),
         ("user edit a --slave *-web-*", &["`*-web-*` contains a wildcard"]),
         ("user edit a --source web-*", &[pattern]),
+        ("user edit a --source x,y", &["`x,y` looks like a list"]),
+        ("user create c --no-password --source x,y", &["`x,y` looks like a list"]),
         // An agent's account is created before its slave or source first reports.
         ("user create b --no-password --slave web-9 --source new", &[]),
     ] {
         assert_warns(&cluster, line, expected);
     }
-}
-
-#[test]
-fn a_list_of_sources_is_rejected() {
-    let cluster = Cluster::start(1);
-    for line in ["user create a --no-password --source x,y", "user edit admin --source x,y"] {
-        cluster.run(line).exits(2).prints_to_stderr("expected one name");
-    }
-    assert_eq!(cluster.run("user create a --no-password --source x\\,y -o json").succeeds().json()["source"], "x,y");
 }
 
 #[test]

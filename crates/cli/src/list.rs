@@ -24,14 +24,6 @@ pub(super) fn names(text: &str) -> Result<Names, String> {
     if names.is_empty() { Err("expected at least one name".to_owned()) } else { Ok(Names(names)) }
 }
 
-/// Parses an argument that takes a single name, in which a comma must be escaped too.
-pub(super) fn one_name(text: &str) -> Result<String, String> {
-    if text.replace("\\,", "").contains(',') {
-        return Err("expected one name, not a list; write \\, for a comma that is part of the name".to_owned());
-    }
-    Ok(text.replace("\\,", ","))
-}
-
 /// Returns the names in all arguments.
 pub(super) fn all(arguments: Vec<Names>) -> Vec<String> {
     arguments.into_iter().flat_map(|Names(names)| names).collect()

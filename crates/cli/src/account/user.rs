@@ -59,7 +59,7 @@ pub(crate) enum UserCommand {
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
         /// Only allow reports about this source; the user can then report usage only if --slave is also set
-        #[arg(long, value_name = "NAME", value_parser = list::one_name)]
+        #[arg(long, value_name = "NAME")]
         source: Option<String>,
         /// File with the password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
@@ -88,7 +88,7 @@ pub(crate) enum UserCommand {
         #[arg(long)]
         any_slave: bool,
         /// Only allow reports about this source; the user can then report usage only if --slave is also set
-        #[arg(long, value_name = "NAME", value_parser = list::one_name, conflicts_with = "no_source")]
+        #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
         source: Option<String>,
         /// Remove the restriction to one source
         #[arg(long)]
