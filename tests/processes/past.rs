@@ -26,3 +26,12 @@ fn as_of_queries_show_earlier_state_and_print_its_time() {
         .prints_to_stdout("report is counted once")
         .prints_to_stdout("At that time: slaves");
 }
+
+#[test]
+fn explaining_a_change_of_a_gate_prints_both_thresholds() {
+    let cluster = Cluster::licensed(1);
+    cluster.run("pool create web --quota 1GB").succeeds();
+    cluster.run("pool edit web --close-at 95%").succeeds();
+    let seq = cluster.get(0, "/api/v1/journal?kind=edit_pool")["records"][0]["seq"].to_string();
+    cluster.run(&format!("journal explain {seq}")).prints_words("web closing threshold 98% 95%");
+}

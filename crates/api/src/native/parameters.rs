@@ -29,6 +29,8 @@ pub(super) const AUDIT: Parameter = parameter("audit", Boolean, "Omit usage repo
 pub(super) const BEFORE: Parameter = parameter("before", Integer, "Return only records before this sequence number.");
 pub(super) const BRIEF: Parameter =
     parameter("brief", Boolean, "Allow the server to omit the events of large records.");
+pub(super) const DESCRIBE: Parameter =
+    parameter("describe", Boolean, "With `before`, say in words what the records changed.");
 pub(super) const BY: Parameter = parameter(
     "by",
     OneOf(&["pool", "stack", "slave", "sourcetype", "host", "source", "index"]),

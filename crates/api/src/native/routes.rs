@@ -584,6 +584,7 @@ pub static ROUTES: &[Route] = &[
             OBJECT,
             AUDIT,
             BRIEF,
+            DESCRIBE,
             RECORD_SEARCH,
         ])
         .long(),

@@ -82,6 +82,9 @@ pub struct JournalPage {
     /// records; 1 means that there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous: Option<u64>,
+    /// With `describe`, what the records changed, by record number. The wording is for people, and may change.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub changes: BTreeMap<String, Vec<String>>,
 }
 
 /// The origin of a request and the reason given for it.

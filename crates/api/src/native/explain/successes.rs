@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::{DayClosed, DayUse, Event, ReportCounted};
+use quartermaster_core::domain::gate::GateEvent;
+use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::license::warning;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::objects::{Object, Relation};
@@ -18,7 +20,7 @@ use quartermaster_types::quantity::at_least;
 use serde_json::json;
 
 use super::{Explanation, Fill as _, MAX_ROWS, Subject, Whose, rules, tables};
-use crate::native::views::pool::pool_name;
+use crate::native::views::pool::{gate_settings, pool_name};
 use crate::native::views::usage::report_status;
 
 /// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
@@ -112,6 +114,7 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
                     explanation.numbers.extend(quota);
                 }
             }
+            (Event::Gate(event), _) => gate_changes(explanation, event, before),
             (Event::LicenseRemoved { license }, _) => {
                 explanation
                     .table("removed", before.licensing.licenses.get(license), |one| tables::license(one, before));
@@ -123,6 +126,18 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
             _other => {}
         }
     }
+}
+
+/// Adds the old and the new value of each setting of a gate that an event changed.
+fn gate_changes(explanation: &mut Explanation, event: &GateEvent, before: &State) {
+    let GateEvent::Configured { pool, policy } = event else { return };
+    let pairs = gate_settings(GatePolicy::of(before, pool)).into_iter().zip(gate_settings(*policy));
+    let changed = pairs.filter(|(old, new)| old != new);
+    explanation.table(
+        "gate_changes",
+        changed,
+        |((field, from), (_, to))| json!({"pool": pool, "field": field, "from": from, "to": to}),
+    );
 }
 
 /// The slaves that a pool names in only one of two states.

@@ -1,10 +1,14 @@
 //! Handlers for the journal: paging, filters, long polling and digests.
 
 pub(crate) mod audit;
+mod changes;
 pub(super) mod filter;
+mod properties;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use changes::Changes;
 use filter::Filter;
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Record, Stored};
@@ -48,6 +52,8 @@ struct Draft {
     next: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     previous: Option<u64>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    changes: BTreeMap<String, Vec<String>>,
     #[serde(skip)]
     limit: usize,
     #[serde(skip)]
@@ -151,6 +157,8 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
 
 /// Returns the newest records up to `page.next`, in order. After about [`MAX_SCANNED_RECORDS`] records, `previous` continues the scan.
 async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
+    let describes = call.head.flag("describe")?;
+    let mut changes = Changes::default();
     let first = filter.positions.start;
     let mut previous = filter.positions.end.min(page.next + 1);
     while previous > first && !page.is_done() {
@@ -165,9 +173,14 @@ async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
                 break;
             }
             previous = stored.seq;
+            let listed = page.records.len();
             page.offer(stored, filter, &view.state)?;
+            if describes && page.records.len() > listed {
+                changes.add(stored)?;
+            }
         }
     }
+    page.changes = changes.describe(&call.cx.replica).await?;
     page.records.reverse();
     page.previous = Some(if previous > first { previous } else { 1 });
     Ok(Response::ok(&page))

@@ -1,0 +1,109 @@
+//! Says what the records of a page changed. Events have only the new values, so the old ones are looked up in earlier
+//! records, which is much cheaper than an as-of query for each record.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::command::{Class, CommandKind};
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::event::Event;
+use quartermaster_replica::{PageBack, Replica};
+
+use super::properties::{Kind, Properties};
+use super::{CHUNK, MAX_SCANNED_RECORDS, decode};
+use crate::native::handlers::Result;
+
+/// Maximum number of events that are described on one page.
+const MAX_CHANGES: usize = 200;
+/// Maximum size of the records that are searched for old values.
+const MAX_SEARCHED_BYTES: usize = 16 << 20;
+
+#[derive(Default)]
+pub(super) struct Changes(Vec<Change>);
+
+struct Change {
+    seq: u64,
+    after: Properties,
+    before: Option<Properties>,
+    /// True while the old values have yet to be found.
+    is_open: bool,
+}
+
+impl Changes {
+    /// Adds a record of the page.
+    pub(super) fn add(&mut self, stored: &Stored) -> Result<()> {
+        let Some((kind, events)) = events_of(stored)? else { return Ok(()) };
+        let creates = matches!(kind, CommandKind::CreatePool | CommandKind::CreateUser);
+        for event in &events {
+            if self.0.len() < MAX_CHANGES
+                && let Some(after) = Properties::set_by(event)
+            {
+                let is_new = creates || matches!(event, Event::PoolCreated { .. });
+                let is_open = !is_new && after.kind != Kind::Standalone;
+                self.0.push(Change { seq: stored.seq, after, before: None, is_open });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a line for each changed object, by record number.
+    pub(super) async fn describe(mut self, replica: &Replica) -> Result<BTreeMap<String, Vec<String>>> {
+        let mut before = u64::MAX;
+        let mut records = 0;
+        let mut bytes = 0;
+        while records < MAX_SCANNED_RECORDS && bytes < MAX_SEARCHED_BYTES {
+            let Some(newest) = self.newest_open() else { break };
+            let chunk = PageBack { before: before.min(newest), limit: CHUNK, audit_only: true };
+            let earlier = replica.journal_back(chunk).await?;
+            if earlier.is_empty() {
+                break;
+            }
+            for stored in &earlier {
+                self.take_old_values(stored)?;
+                before = stored.seq;
+                bytes += stored.bytes.len();
+            }
+            records += earlier.len();
+        }
+
+        let mut lines: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for change in &self.0 {
+            if let Some(line) = change.after.describe(change.before.as_ref()) {
+                lines.entry(change.seq.to_string()).or_default().push(line);
+            }
+        }
+        Ok(lines)
+    }
+
+    fn newest_open(&self) -> Option<u64> {
+        self.0.iter().filter(|change| change.is_open).map(|change| change.seq).max()
+    }
+
+    /// Completes the later changes of a record's objects. Records must be passed newest first.
+    fn take_old_values(&mut self, stored: &Stored) -> Result<()> {
+        let Some((_, events)) = events_of(stored)? else { return Ok(()) };
+        let all = events.iter().rev().flat_map(|event| [Properties::set_by(event), Properties::reset_by(event)]);
+        for old in all.flatten() {
+            for change in &mut self.0 {
+                if change.is_open && change.seq > stored.seq && change.after.is_same_object(&old) {
+                    change.before = Some(old.clone());
+                    change.is_open = false;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the command and the events of a record that may have edited something.
+fn events_of(stored: &Stored) -> Result<Option<(CommandKind, Vec<Event>)>> {
+    // Closing a day edits nothing, and its record can be very large.
+    if stored.class == Class::Bulk
+        || Record::decode_without_events(&stored.bytes).is_some_and(|record| record.kind == CommandKind::CloseDay)
+    {
+        return Ok(None);
+    }
+
+    let record = decode(stored)?;
+    let Outcome::Done(events) = record.outcome else { return Ok(None) };
+    Ok(Some((record.kind, events)))
+}
