@@ -64,6 +64,7 @@ fn tables_hide_vendors_until_they_are_used() {
     let cases = [
         ("license list", "Elasticsearch basic"),
         ("group list", "Forwarder"),
+        ("settings show", "accept"),
         ("stack show enterprise", "SplunkWeb"),
         ("user rights", "license_edit"),
         ("user rights admin", "license_edit"),

@@ -1,5 +1,7 @@
-//! Decides which vendors' groups, features and permissions appear in tables and screens. JSON and CSV have all of them.
+//! Decides which vendors' groups, features, policies and permissions appear in tables and screens.
+//! JSON and CSV have all of them.
 
+use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::native::FEATURES;
@@ -19,6 +21,17 @@ fn dialect_of(license: &License) -> &str {
 
     let has_volume = license.terms.iter().any(|term| matches!(term, Term::Volume { .. }));
     format_name(if has_volume { Format::Splunk } else { Format::Elastic })
+}
+
+/// Returns true if a policy differs from its default, or if its vendor is in use.
+#[must_use]
+pub fn is_policy_used(name: &str, choice: &str, licenses: &[License]) -> bool {
+    let Some(policy) = Policy::named(name) else { return true };
+    let vendor = match policy {
+        Policy::SignedBasic => Format::Elastic,
+        Policy::WorkersBeyondFree => Format::Nuix,
+    };
+    choice != policy.choices()[0].name() || is_used(format_name(vendor), licenses)
 }
 
 /// Returns true if a license group is active or has a license. Splunk's groups exist in every cluster.

@@ -6,6 +6,7 @@ use quartermaster_client::types::{NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::settings::{SETTINGS, Setting, Unit};
+use quartermaster_presentation::vendors;
 use quartermaster_types::duration::missing_unit_warning;
 use quartermaster_types::quantity;
 use serde_json::{Map, Value};
@@ -93,6 +94,7 @@ fn fields() -> Vec<Field> {
 impl SettingsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let is_set = matches!(self, SettingsCommand::Set(_));
+        let sets_policy = matches!(&self, SettingsCommand::Set(set) if !set.policies.is_empty());
         let requests = match self {
             SettingsCommand::Show => vec![Request::settings()],
             SettingsCommand::Set(set) => set.requests(),
@@ -106,7 +108,19 @@ impl SettingsCommand {
             warnings::backup_schedule(&client).await;
         }
         let nothing = || Failure::usage("nothing to change").hint("see quartermaster settings set --help");
-        context.out.one(&settings.ok_or_else(nothing)?, &fields())
+        let settings: Value = settings.ok_or_else(nothing)?;
+
+        let mut fields = fields();
+        if context.out.is_table()
+            && !sets_policy
+            && let Ok(licenses) = client.licenses().await
+        {
+            fields.retain(|(_, at, _)| {
+                let choice = settings.pointer(at).and_then(Value::as_str).unwrap_or_default();
+                at.strip_prefix("/policies/").is_none_or(|name| vendors::is_policy_used(name, choice, &licenses))
+            });
+        }
+        context.out.one(&settings, &fields)
     }
 }
 
