@@ -12,6 +12,8 @@ use super::visit::Visit;
 
 /// Rows on a page.
 pub(super) const ROWS: usize = 50;
+/// A list with fewer rows has no filters.
+const MIN_FILTERED_ROWS: usize = 10;
 /// Maximum number of rows that are sorted, which is one page of the API.
 const MAX_SORTED_ROWS: usize = 10_000;
 
@@ -22,6 +24,8 @@ pub(super) enum Filter {
     Typed(&'static str, &'static str, &'static str),
     /// A select: name, label and values.
     Choice(&'static str, &'static str, &'static [&'static str]),
+    /// The page's own `search` parameter, which applies to several lists.
+    PageSearch,
 }
 
 pub(super) const SEARCH: Filter = Filter::Typed("search", "Search by name", "search");
@@ -107,6 +111,7 @@ impl List<'_> {
         if rows.is_empty() && is_whole {
             return Section::new(self.title).block(Block::Empty(self.empty));
         }
+        let form = if is_whole && rows.len() < MIN_FILTERED_ROWS { None } else { self.form(visit) };
         let page = |after: &str| visit.here().with(&self.key("after"), after);
         let first = (!is_first).then(|| Link::new("First page", page("")));
         let empty =
@@ -115,7 +120,7 @@ impl List<'_> {
         let pages: Vec<Link> = first.into_iter().chain(next).collect();
         Section::new(self.title)
             .links([self.export(visit, "CSV", "csv")])
-            .blocks(self.form(visit))
+            .blocks(form)
             .block(Table::new(self.heads, rows).sortable(&self.sorting(visit), |head| self.sorts_by(head)).or(empty))
             .blocks((!pages.is_empty()).then_some(Block::Links(pages)))
     }
@@ -149,7 +154,10 @@ impl List<'_> {
     }
 
     fn chosen<'v>(&self, visit: &'v Visit) -> impl Iterator<Item = (&'static str, &'v str)> {
-        self.filters.iter().map(|(Filter::Typed(name, ..) | Filter::Choice(name, ..))| (*name, self.param(visit, name)))
+        self.filters.iter().map(move |filter| match *filter {
+            Filter::Typed(name, ..) | Filter::Choice(name, ..) => (name, self.param(visit, name)),
+            Filter::PageSearch => ("search", visit.param("search")),
+        })
     }
 
     pub(super) fn form(&self, visit: &Visit) -> Option<Form> {
@@ -159,10 +167,11 @@ impl List<'_> {
                 Filter::Choice(name, label, values) => {
                     (name, label, Control::words([""].iter().chain(values).copied()))
                 }
+                Filter::PageSearch => return None,
             };
-            Input::new(&self.key(name), label, control).value(self.param(visit, name))
+            Some(Input::new(&self.key(name), label, control).value(self.param(visit, name)))
         };
-        let inputs: Vec<Input> = self.filters.iter().map(input).collect();
+        let inputs: Vec<Input> = self.filters.iter().filter_map(input).collect();
         (!inputs.is_empty()).then(|| Form::get(visit.here().with(&self.key("after"), ""), inputs, "Filter"))
     }
 }

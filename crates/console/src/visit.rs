@@ -177,7 +177,7 @@ impl Visit {
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
             takes_writes: self.age.is_none(),
             data_time: self.data_time(),
-            screens: screens::open_to(self).map(|(name, title)| (name, title, self.page(name))).collect(),
+            navigation: screens::navigation(self),
             attention: self.attention.as_ref().map(|items| attention::summary(self, items)),
             here: list::first_pages(self.here()).with("at", ""),
             at: if self.is_historical() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },

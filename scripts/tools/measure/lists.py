@@ -37,7 +37,7 @@ PAGES = [
     *("attention", "usage/hours", "stacks", "pools/pool-1", "forecast"),
     *(f"journal?limit=50&before={2**63}&audit=true&{query}" for query in (f"to={BEGIN:%Y-%m-%d}", "object=nothing")),
 ]
-SCREENS = f"""/ /messages /licenses /pools /pools?slaves.search=nobody&pools.search=nothing /pools?slaves.state=violating
+SCREENS = f"""/ /messages /licenses /pools /pools?search=nothing /pools?slaves.state=violating
 /pool?name={REST} /pool?name=pool-1 /usage /usage?by=slave /usage?by=host /seats /journal /journal?bulk=true
 /journal?journal.object=nothing /cluster /people /settings /do/create-pool /do/delete-pool?name=pool-1""".split()
 

@@ -1,4 +1,5 @@
-// Every page works without this script. It adds live updates, form restoration, a search shortcut and local times.
+// Every page works without this script. It adds live updates, form restoration, keyboard shortcuts, a collapsed
+// menu on phones, and local times.
 
 const EVERY_MS = 5000;
 const TIMEOUT_MS = 10000;
@@ -29,12 +30,17 @@ function patch(shown, fresh) {
   }
 }
 
-const isTyping = () => document.activeElement?.matches("input, textarea, select");
 const isPaused = () => sessionStorage.getItem("paused") === "true";
+
+/** Returns whether an update could destroy a selection, or text that has not been submitted yet. */
+function isOnHold() {
+  const field = document.activeElement;
+  return !getSelection().isCollapsed || (field instanceof HTMLInputElement && field.value !== field.defaultValue);
+}
 
 /** Refreshes the page. Returns whether to keep polling. */
 async function refresh() {
-  if (document.hidden || isPaused() || isTyping() || !getSelection().isCollapsed) return true;
+  if (document.hidden || isPaused() || isOnHold()) return true;
   try {
     const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     const isRefused = answer.status >= 400 && answer.status < 500;
@@ -53,7 +59,10 @@ async function refresh() {
 
 async function keepUpToDate() {
   const pause = byId("pause");
-  const label = () => (pause.textContent = isPaused() ? "Resume updates" : "Pause updates");
+  const label = () => {
+    if (isPaused()) pause.textContent = "Resume updates";
+    else pause.textContent = isOnHold() ? "Updates on hold" : "Pause updates";
+  };
   pause.addEventListener("click", () => {
     sessionStorage.setItem("paused", !isPaused());
     label();
@@ -62,15 +71,46 @@ async function keepUpToDate() {
   pause.hidden = false;
   do {
     await new Promise((resolve) => setTimeout(resolve, EVERY_MS));
+    label();
   } while (await refresh());
 }
 
-document.addEventListener("keydown", (event) => {
-  const filter = document.querySelector(".filter input[type=search]");
-  if (event.key === "/" && filter && !isTyping() && !event.ctrlKey && !event.metaKey) {
-    event.preventDefault();
-    filter.focus();
+const openMenu = () => document.querySelector("details[name=menu][open]");
+const isNavigationOpen = () => byId("menu")?.getAttribute("aria-expanded") === "true";
+const showNavigation = (isOpen) => byId("menu")?.setAttribute("aria-expanded", isOpen);
+
+/** Closes the innermost open menu, and returns the focus to its button. */
+function closeMenu() {
+  const menu = openMenu();
+  if (menu) {
+    menu.open = false;
+    menu.querySelector("summary").focus();
+  } else if (isNavigationOpen()) {
+    showNavigation(false);
+    byId("menu").focus();
   }
+}
+
+/** Moves the focus to the first search field, or from an empty one to the next. */
+function focusSearch(event) {
+  const fields = [...document.querySelectorAll(".filter input[type=search]")];
+  const current = fields.indexOf(event.target);
+  const isTyping = event.target.matches("input, textarea, select") && (current < 0 || event.target.value !== "");
+  if (isTyping || fields.length === 0) return;
+  event.preventDefault();
+  fields[(current + 1) % fields.length].focus();
+}
+
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape") closeMenu();
+  if (event.key === "/" && !event.ctrlKey && !event.metaKey) focusSearch(event);
+});
+
+document.addEventListener("click", ({ target }) => {
+  const menu = openMenu();
+  if (menu && !menu.contains(target)) menu.open = false;
+  if (target === byId("menu")) showNavigation(!isNavigationOpen());
+  else if (!target.closest("#tools, #screens")) showNavigation(false);
 });
 
 document.addEventListener("pointerover", ({ target }) => {

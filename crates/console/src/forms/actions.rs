@@ -43,8 +43,8 @@ const SLAVES: Field = field(
 const OWNER: Field = field(
     name!(Pool.owner),
     "Owner",
-    Kind::NameOrNull,
-    "A user group whose members can see this pool and its slaves. Leave empty for none.",
+    Kind::UserGroup,
+    "Optional. A user group whose members can see this pool and its slaves.",
 );
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
 const PASSWORD: Field = field(
@@ -326,7 +326,7 @@ const SEATS: &[Action] = &[
     Action {
         subject: Subject::Item("seats", name!(SeatType.product)),
         fields: &[
-            field("for", "For", Kind::Name, "user:NAME or group:NAME"),
+            field("for", "For", Kind::Principal, "user:NAME or group:NAME"),
             field("seats", "Seats", Kind::Number, "0 removes the reservation."),
         ],
         effect: "Reserved seats are not available to anyone else.",
@@ -445,7 +445,7 @@ const PEOPLE: &[Action] = &[
     Action {
         fields: &[
             field("label", "Label", Kind::Line, ""),
-            field("user", "User", Kind::NameOrNull, "Leave empty to create the token for yourself."),
+            field("user", "User", Kind::User, "By default, the token is for yourself."),
             field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
         ],
         effect: "A token has the permissions of its user. It is shown only once.",

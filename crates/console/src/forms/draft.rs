@@ -68,6 +68,9 @@ impl<'a> Draft<'a> {
                 draft.values.set(name, visit.param(name));
             }
         }
+        if draft.creates_token() {
+            token::prefill(visit, &mut draft.values);
+        }
         Ok(draft)
     }
 

@@ -54,6 +54,12 @@ pub(super) enum Kind {
     Flag,
     Password,
     Document,
+    /// One of the users; null if it is empty.
+    User,
+    /// One of the user groups; null if it is empty.
+    UserGroup,
+    /// `user:NAME` or `group:NAME`, which need not exist yet.
+    Principal,
     /// One of the stacks.
     Stack,
     /// One of the choices of the policy that the form is about.
@@ -99,7 +105,11 @@ impl Field {
         // A pool's quota is a text field, because it can also be MAX.
         let is_size = self.kind == Kind::Bytes || self.name == "quota";
         let parsed = match self.kind {
-            Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull if text.is_empty() => Ok(Value::Null),
+            Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull | Kind::User | Kind::UserGroup
+                if text.is_empty() =>
+            {
+                Ok(Value::Null)
+            }
             Kind::Document if text.is_empty() => Err("choose a file, or paste its text".to_owned()),
             Kind::Document if is_private_key(text) => {
                 Err("this is a private key. Keep it secret, and upload the file that ends in .pub".to_owned())
@@ -118,6 +128,9 @@ impl Field {
             | Kind::Date
             | Kind::Stack
             | Kind::Pool
+            | Kind::User
+            | Kind::UserGroup
+            | Kind::Principal
             | Kind::Choice => Ok(text.into()),
             Kind::Names | Kind::NamesOrNull => {
                 Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect())
@@ -151,6 +164,7 @@ impl Field {
                 | Kind::Password
                 | Kind::Stack
                 | Kind::Pool
+                | Kind::Principal
         )
     }
 
@@ -193,12 +207,15 @@ impl Field {
             }
             Kind::PoolSlaves => slaves::picker(visit).await,
             Kind::Pool => pool_control(visit, false).await,
+            Kind::User => name_control(names(visit, "users").await, "Yourself", values.get(self.name)),
+            Kind::UserGroup => name_control(names(visit, "user-groups").await, "No group", values.get(self.name)),
+            Kind::Principal => principal_control(visit).await,
             Kind::Date => Control::Line("date"),
             Kind::Flag => Control::Checkbox,
             Kind::Document => Control::Document,
             Kind::Stack => choices::<Stack>(visit, "stacks").await.map_or(Control::Line("text"), |mut stacks| {
                 stacks.sort_by_key(|stack| !stack.active);
-                Control::select(stacks.iter().map(|stack| &stack.id))
+                Control::Select(stacks.iter().map(stack_choice).collect())
             }),
             Kind::Roles => checkboxes(choices(visit, "roles").await, |role: &Role| {
                 Choice::new(&role.name, &role.name, &glossary::role(role))
@@ -221,6 +238,37 @@ impl Field {
 async fn choices<T: DeserializeOwned>(visit: &Visit, list: &'static str) -> Option<Vec<T>> {
     let page: Page<T> = visit.api.get(Url::api(list).with("limit", MAX_CHOICES)).await.ok()?;
     page.next.is_none().then_some(page.items)
+}
+
+/// Returns the names in a list, or `None` if it is too long or the user may not read it.
+async fn names(visit: &Visit, list: &'static str) -> Option<Vec<String>> {
+    let items = choices::<Value>(visit, list).await?;
+    Some(items.iter().map(|item| plain(&item["name"])).collect())
+}
+
+/// Returns a select of names, whose first option is empty and has the label `none`.
+fn name_control(names: Option<Vec<String>>, none: &str, current: &str) -> Control {
+    let Some(mut names) = names else { return Control::Line("text") };
+    // Otherwise, a name that was deleted in the meantime would silently turn into the first option.
+    if !current.is_empty() && !is_private_key(current) && !names.iter().any(|name| name == current) {
+        names.push(current.to_owned());
+    }
+
+    let mut options = vec![Choice::new("", none, "")];
+    options.extend(names.iter().map(String::as_str).map(Choice::name));
+    Control::Select(options)
+}
+
+async fn principal_control(visit: &Visit) -> Control {
+    let groups = names(visit, "user-groups").await.unwrap_or_default();
+    let users = names(visit, "users").await.unwrap_or_default();
+    let groups = groups.iter().map(|name| format!("group:{name}"));
+    Control::Suggestions(groups.chain(users.iter().map(|name| format!("user:{name}"))).collect())
+}
+
+fn stack_choice(stack: &Stack) -> Choice {
+    let note = stack.unallocated_bytes.map(|bytes| format!("{} unallocated", quantity::exact(bytes)));
+    Choice::new(&stack.id, &stack.id, &note.unwrap_or_default())
 }
 
 fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {

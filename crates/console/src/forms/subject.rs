@@ -4,7 +4,7 @@ use chrono::Datelike as _;
 use hyper::StatusCode;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{Cluster, Page, Pool, Seat, SeatType, Settings, Token};
+use quartermaster_types::api::{Cluster, Page, Pool, Seat, SeatType, Settings, Stack, Token};
 use quartermaster_types::quantity;
 use serde_json::{Value, json};
 
@@ -66,6 +66,7 @@ impl Subject {
             Subject::Seat => return Ok(seat(visit, &api.get(item("sessions")?).await?)),
             Subject::Pool => {
                 let pool: Pool = body(&read(item("pools")?).await?)?;
+                details = unallocated(visit, &pool.stack).await.unwrap_or_default();
                 let quota = pool.quota_bytes.map_or_else(|| "MAX".to_owned(), quantity::exact);
                 let slaves = slaves::lines(&pool);
                 (json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description}), "")
@@ -95,6 +96,12 @@ impl Subject {
             values[label].as_str().map(str::trim).filter(|label| !label.is_empty()).unwrap_or(visit.param("name"));
         Ok(Current { label: label.to_owned(), values, etag, details })
     }
+}
+
+/// Says by how much the pools of a stack can grow, if the user may see that.
+async fn unallocated(visit: &Visit, stack: &str) -> Option<String> {
+    let found: Stack = visit.api.get(Url::api("stacks").join(stack)).await.ok()?;
+    Some(format!("Stack {stack} has {} unallocated.", quantity::exact(found.unallocated_bytes?)))
 }
 
 async fn token(visit: &Visit) -> Result<Current> {

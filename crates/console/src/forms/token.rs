@@ -13,6 +13,16 @@ pub(super) const ACTION: &str = "create-token";
 /// The user's own password.
 pub(super) const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";
+/// The longest lifetime that people who sign in through a provider can also choose.
+const DEFAULT_LIFETIME: &str = "30d";
+
+/// Fills in a lifetime, and the user whom the link to the form names.
+pub(super) fn prefill(visit: &Visit, values: &mut Values) {
+    values.set("ttl_ms", DEFAULT_LIFETIME);
+    if visit.param("name") != visit.identity.username {
+        values.set("user", visit.param("name"));
+    }
+}
 
 /// Before rules version 8 there are no restricted tokens, and no password is asked for.
 pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {

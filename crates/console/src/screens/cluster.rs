@@ -40,7 +40,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let members = &cluster.members;
     let can_finalize = members.iter().all(|member| member.newest_rules > Some(cluster.rules));
     let mut page = Page::new("cluster", "Cluster")
-        .links(visit.actions(if can_finalize { &["back-up", "finalize"] } else { &["back-up"] }, ""));
+        .links(visit.actions(if can_finalize { &["finalize"] } else { &[] }, ""))
+        .actions(visit.actions(&["back-up"], ""));
     if visit.is_historical() {
         let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
         let table = Block::Table(Table::new(&["Node", "API", "Peers"], rows));
@@ -111,7 +112,7 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
             member.applied_seq.map_or(Cell::figure(""), |seq| Cell::number(newest - seq)),
             Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
             Cell::text(member.version.as_deref().unwrap_or_default()),
-            disk.map_or(Cell::text(""), |(total, free)| Cell::volume(total.saturating_sub(free), total)),
+            disk.map_or(Cell::text(""), |(total, free)| Cell::disk(total.saturating_sub(free), total)),
             Cell::links(visit.actions(actions, &member.id.to_string())),
         ]
     });

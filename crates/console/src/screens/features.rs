@@ -77,7 +77,7 @@ pub(super) async fn page(visit: &Visit) -> Result<Page> {
     let form = Url::page("do").join("bind-seats").with("source", &one.source).with("feature", &one.feature);
     let tiles = HEADS.into_iter().zip(row(visit, one)).skip(1).chain([("Read", visit.clock.relative(one.read_at))]);
     Ok(Page::new("sources", &one.feature)
-        .links(can_bind.then(|| Link::new("Bind a seat type", form)))
+        .actions(can_bind.then(|| Link::new("Bind a seat type", form)))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(holders(visit, &one.source, &one.feature).await)
         .section(sources::history(visit, &one.source, meter).await?)

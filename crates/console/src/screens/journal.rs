@@ -10,7 +10,7 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, sentence, words};
 use crate::visit::Visit;
 
-pub(super) const HEADS: [&str; 6] = ["Record", "Time", "User", "Action", "Outcome", "Explanation"];
+pub(super) const HEADS: [&str; 6] = ["Record", "Time", "User", "Action", "Details", "Explanation"];
 /// Maximum number of events shown for one record.
 const MAX_EVENTS: usize = 20;
 /// The JSON field that holds an event's type.
@@ -36,9 +36,9 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
     let page = Page::new("journal", "Journal")
         .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
-        .links(visit.actions(&["signed-position"], ""));
+        .actions(visit.actions(&["signed-position"], ""));
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
-    let url = Url::api("journal").with("brief", true).with("before", before).with("limit", ROWS);
+    let url = Url::api("journal").with("brief", true).with("describe", true).with("before", before).with("limit", ROWS);
     Ok(match visit.api.get::<JournalPage>(list.filtered(visit, url)).await {
         Ok(found) => {
             let next = found.previous.filter(|seq| *seq > 1).map(|seq| seq.to_string()).unwrap_or_default();
@@ -58,12 +58,19 @@ pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
         let seq = record.seq.to_string();
         let mut why = Link::new("Why?", visit.page("record").with("name", &seq));
         why.about = format!("record {seq}");
+        let action = Cell::text(what(record));
+        let (action, details) = if record.refusal.is_some() || record.repeats.is_some() {
+            (action.note(about(record)), outcome(visit, record))
+        } else {
+            let text = page.changes.get(&seq).map_or_else(|| about(record).to_owned(), |lines| lines.join(" · "));
+            (action, Cell::text(visit.clock.localize(&text)).note(origin(record).reason))
+        };
         vec![
             visit.named("record", &seq),
             visit.clock.time(record.time),
             Cell::text(&record.actor).note(origin(record).address),
-            Cell::text(what(record)).note(about(record)),
-            outcome(visit, record),
+            action,
+            details,
             Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
         ]
     };

@@ -54,7 +54,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         },
     );
     Ok(Page::new("licenses", "Licenses")
-        .links(visit.actions(&["install-license"], ""))
+        .actions(visit.actions(&["install-license"], ""))
         .section(licenses.await)
         .section(shows_groups.then(|| group_section(visit, &groups.items).half()))
         .section(keys(visit).await.half()))
@@ -132,7 +132,7 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let page = Page::new("licenses", name(&license))
         .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
-        .links(
+        .actions(
             visit
                 .actions(&["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"], id),
         )

@@ -24,38 +24,44 @@ use futures_util::FutureExt as _;
 use quartermaster_core::domain::account::user::Right;
 
 use super::api::{Problem, Result};
-use super::view::Page;
+use super::view::{Page, ScreenGroup};
 use super::visit::Visit;
 
-/// The path below `/ui/` and the title of each screen.
-const SCREENS: [(&str, &str); 12] = [
-    ("", "Today"),
-    ("licenses", "Licenses"),
-    ("pools", "Pools and slaves"),
-    ("usage", "Usage"),
-    ("seats", "Seats"),
-    ("sources", "Sources"),
-    ("statement", "Statement"),
-    ("renewals", "Renewals"),
-    ("journal", "Journal"),
-    ("cluster", "Cluster"),
-    ("people", "People"),
-    ("settings", "Settings"),
+/// The groups of the navigation, with the path below `/ui/` and the title of each screen.
+const GROUPS: [(&str, &[(&str, &str)]); 6] = [
+    ("", &[("", "Today")]),
+    ("Volume", &[("pools", "Pools and slaves"), ("usage", "Usage")]),
+    ("", &[("seats", "Seats")]),
+    ("Licenses", &[("licenses", "Installed"), ("sources", "Sources"), ("renewals", "Renewals")]),
+    ("Reports", &[("statement", "Statement"), ("journal", "Journal")]),
+    ("Administration", &[("cluster", "Cluster"), ("people", "People"), ("settings", "Settings")]),
 ];
 
 /// Returns the screens that this user may see.
-pub(super) fn open_to(visit: &Visit) -> impl Iterator<Item = (&'static str, &'static str)> {
-    SCREENS.into_iter().filter(|(name, _)| match *name {
+pub(super) fn navigation(visit: &Visit) -> Vec<ScreenGroup> {
+    let mut groups = Vec::new();
+    for (title, all) in GROUPS {
+        let visible = all.iter().filter(|(name, _)| may_see(visit, name));
+        let screens: Vec<_> = visible.map(|&(name, label)| (name, label, visit.page(name))).collect();
+        if !screens.is_empty() {
+            groups.push(ScreenGroup { title, screens });
+        }
+    }
+    groups
+}
+
+fn may_see(visit: &Visit, screen: &str) -> bool {
+    match screen {
         "journal" => visit.may(Right::ReadJournal),
         "seats" => visit.may(Right::View) || visit.may(Right::TakeSeats),
         "pools" | "statement" => visit.may(Right::View) || !visit.identity.pools.is_empty(),
         "people" => true,
         _ => visit.may(Right::View),
-    })
+    }
 }
 
 pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
-    let first = open_to(visit).next().map_or("", |(name, _)| name);
+    let first = navigation(visit).first().map_or("", |group| group.screens[0].0);
     let page = match if name.is_empty() { first } else { name } {
         "" => today::screen(visit).boxed(),
         "messages" => today::messages(visit).boxed(),
@@ -63,6 +69,7 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
         "license" => licenses::license(visit).boxed(),
         "pools" => pools::screen(visit).boxed(),
         "pool" => pools::pool(visit).boxed(),
+        "slaves" => pools::slaves_of_pool(visit).boxed(),
         "slave" => pools::slave(visit).boxed(),
         "usage" => usage::screen(visit).boxed(),
         "seats" => seats::screen(visit).boxed(),

@@ -12,7 +12,7 @@ use crate::view::{Block, Cell, Page, Section, Table, Tone, glossary, joined, sen
 use crate::visit::Visit;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let page = Page::new("people", "People");
+    let page = Page::new("people", "People").actions(visit.actions(&["create-user"], ""));
     let page = if visit.may(Right::ManageUsers) {
         page.section(users(visit).await).section(groups(visit).await).section(providers(visit).await)
     } else {
@@ -36,7 +36,7 @@ async fn users(visit: &Visit) -> Section {
             Cell::links(actions),
         ]
     };
-    list.section(visit, row).await.links(visit.actions(&["create-user"], ""))
+    list.section(visit, row).await
 }
 
 async fn groups(visit: &Visit) -> Section {
@@ -146,7 +146,7 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
             Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
         ]
     };
-    list.section(visit, row).await.links(visit.actions(&["create-token"], ""))
+    list.section(visit, row).await.links(visit.actions(&["create-token"], user))
 }
 
 pub(super) async fn user(visit: &Visit) -> Result<Page> {
@@ -177,13 +177,14 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
     let actions: &[&str] = if user.person.is_some() {
         &["edit-user", "attach-identity", "delete-user"]
     } else {
-        &["edit-user", "set-password", "edit-trust", "attach-identity", "delete-user"]
+        &["edit-user", "edit-trust", "attach-identity", "delete-user"]
     };
+    let set_password = visit.actions(if user.person.is_some() { &[] } else { &["set-password"] }, name);
     Ok(Page::new("people", name)
         .links(visit.history(name))
-        .links(visit.actions(actions, name))
+        .actions(visit.actions(actions, name))
         .section(lock_outs)
-        .section(Section::new("Account").half().block(Block::facts(facts)))
+        .section(Section::new("Account").half().links(set_password).block(Block::facts(facts)))
         .section(vendor_permissions(visit, &rights).await)
         .section(sign_in(visit, &user))
         .section(tokens(visit, name).await))

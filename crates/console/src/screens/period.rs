@@ -6,15 +6,13 @@ use crate::url::Url;
 use crate::view::{Control, Input, Preset};
 use crate::visit::Visit;
 
-const PRESETS: [(PeriodPreset, &str); 8] = [
-    (PeriodPreset::Recent, "Recent"),
-    (PeriodPreset::Last7Days, "7 days"),
+/// The periods that get a link. An address can name any period of the API.
+const PRESETS: [(PeriodPreset, &str); 5] = [
+    (PeriodPreset::Recent, "30 days"),
     (PeriodPreset::Last90Days, "90 days"),
-    (PeriodPreset::Last365Days, "1 year"),
+    (PeriodPreset::Last365Days, "365 days"),
     (PeriodPreset::ThisMonth, "This month"),
     (PeriodPreset::LastMonth, "Last month"),
-    (PeriodPreset::LastQuarter, "Last quarter"),
-    (PeriodPreset::LastYear, "Last year"),
 ];
 
 /// Returns the name of the selected preset. Bookmarks may still use the short names.

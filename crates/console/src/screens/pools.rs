@@ -6,9 +6,9 @@ use quartermaster_types::api::{self as api, GateState, Pool, QuotaState, Slave, 
 
 use super::{top, usage};
 use crate::api::Result;
-use crate::list::{Filter, List, SEARCH};
+use crate::list::{Filter, List, SEARCH, first_pages};
 use crate::url::Url;
-use crate::view::{Block, Cell, Link, Notice, Page, Section, Table, Tone, joined};
+use crate::view::{Block, Cell, Control, Form, Input, Link, Notice, Page, Section, Table, Tone, joined};
 use crate::visit::Visit;
 
 /// Maximum number of stacks on a page.
@@ -17,6 +17,8 @@ const MAX_STACKS: usize = 1_000;
 const MAX_BOXES: u16 = 60;
 /// Maximum number of ids and patterns that a pool's page shows.
 const MAX_ENTRIES: usize = 20;
+const NO_REPORTS: &str =
+    "No slave has reported to this pool yet. A pool matches the exact id of a slave, not its label.";
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
@@ -25,31 +27,44 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         vec![
             Cell::text(&stack.id).note(&stack.group),
             Cell::volume(stack.used_bytes, stack.quota_bytes),
+            unallocated(stack),
             Cell::text(format!("{} warnings in {} days", stack.max_violations, stack.window_days)),
             Cell::number(stack.pools.len() as u64).link(pools),
         ]
     });
-    let table =
-        Table::new(&["Stack", "Used today", "Violation after", "Pools"], rows).or("The active group has no license.");
+    let table = Table::new(&["Stack", "Used today", "Unallocated", "Violation after", "Pools"], rows)
+        .or("The active group has no license.");
     let pools = List {
         title: "Pools",
         name: "pools",
-        filters: &[SEARCH, Filter::Typed("stack", "Stack", "text")],
+        filters: &[Filter::PageSearch, Filter::Typed("stack", "Stack", "text")],
         heads: &["Pool", "State", "Used today", "Days over", "Slaves", "Owner"],
         empty: "No pools yet. Installing the first license creates a pool for all slaves.",
         ..List::default()
     };
     let pools = pools.section(visit, |pool: &Pool| {
         let name = &pool.name;
-        let slaves = Cell::number(pool.slave_count).link(visit.page("pool").with("name", name));
+        let slaves = Cell::number(pool.slave_count).link(visit.page("slaves").with("name", name));
         let (days, owner) = (window(visit, &stacks, pool), Cell::text(pool.owner.as_deref().unwrap_or_default()));
         vec![visit.named("pool", name).note(&pool.stack), state(pool), used(visit, pool), days, slaves, owner]
     });
+    let pools = pools.await;
+    let slaves = slaves(visit, "").await;
     Ok(Page::new("pools", "Pools and slaves")
-        .links(visit.actions(&["create-pool"], ""))
+        .actions(visit.actions(&["create-pool"], ""))
         .section(visit.may(Right::View).then(|| Section::new("Active stacks").block(table)))
-        .section(pools.await)
-        .section(slaves(visit, "").await))
+        .section((pools.has_form() || slaves.has_form()).then(|| search(visit)))
+        .section(pools)
+        .section(slaves))
+}
+
+fn search(visit: &Visit) -> Section {
+    let input = Input::new("search", "Search pools and slaves", Control::Line("search")).value(visit.param("search"));
+    Section::new("").block(Form::get(first_pages(visit.here()), vec![input], "Search"))
+}
+
+fn unallocated(stack: &Stack) -> Cell {
+    stack.unallocated_bytes.map_or_else(|| Cell::figure("unknown"), Cell::quota)
 }
 
 pub(super) async fn pool(visit: &Visit) -> Result<Page> {
@@ -60,10 +75,13 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Warning, format!("These names are not patterns: {}.", joined(&pool.literal_slaves)))
             .more("They were entered before the cluster supported patterns. Enter them again after the upgrade.")
     });
+    let stacks = stacks(visit).await?;
+    let stack = stacks.iter().find(|stack| stack.id == pool.stack);
+    let spare = stack.map(|stack| ("Unallocated", unallocated(stack).note(format!("In stack {}", stack.id))));
     let tiles = [
         ("State", state(&pool).note(format!("Stack {}{owner}", pool.stack))),
         ("Used today", used(visit, &pool)),
-        ("Days over", window(visit, &stacks(visit).await?, &pool)),
+        ("Days over", window(visit, &stacks, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
     let is_kept = visit.rules.counts_usage_by_pool();
@@ -76,20 +94,35 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .lead(&pool.description)
         .notice(literals)
         .links(visit.history(name))
-        .links(visit.actions(gate_actions(&pool), name))
-        .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
-        .section(Section::new("").block(Block::tiles(tiles)))
-        .section(entries(&pool))
+        .actions(visit.actions(if pool.fixed { &[] } else { &["edit-pool"] }, name))
+        .actions(visit.actions(gate_actions(&pool), name))
+        .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
+        .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(spare))))
+        .section(entries(visit, &pool))
         .section(usage::of_pool(visit, name).await.links(more))
         .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
         .section(of_slaves)
-        .section(of_sourcetypes)
-        .section(slaves(visit, name).await))
+        .section(of_sourcetypes))
+}
+
+pub(super) async fn slaves_of_pool(visit: &Visit) -> Result<Page> {
+    let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
+    let list = slaves(visit, &pool.name).await;
+    Ok(Page::new("pools", &format!("Slaves of {}", pool.name))
+        .links([Link::new("Back to the pool", visit.page("pool").with("name", &pool.name))])
+        .actions(move_slaves(visit, &pool))
+        .section(list))
+}
+
+fn move_slaves(visit: &Visit, pool: &Pool) -> Vec<Link> {
+    visit.actions(if pool.fixed { &[] } else { &["move-slaves"] }, &pool.name)
 }
 
 /// Shows the ids and patterns that a pool lists, which need not match any slave yet.
-fn entries(pool: &Pool) -> Section {
-    let section = Section::new("Slave ids and patterns");
+fn entries(visit: &Visit, pool: &Pool) -> Section {
+    let section = Section::new("Slave ids and patterns")
+        .links([Link::new("All slaves", visit.page("slaves").with("name", &pool.name))])
+        .links(move_slaves(visit, pool));
     if pool.slaves.is_empty() {
         return section.block(Block::Empty("This pool lists no slaves."));
     }
@@ -98,7 +131,7 @@ fn entries(pool: &Pool) -> Section {
     if pool.slaves.len() > MAX_ENTRIES {
         text += &format!(" and {} more", pool.slaves.len() - MAX_ENTRIES);
     }
-    section.block(Block::text(text))
+    section.block(Block::text(text)).blocks((pool.slave_count == 0).then_some(Block::Empty(NO_REPORTS)))
 }
 
 pub(super) async fn slave(visit: &Visit) -> Result<Page> {
@@ -118,7 +151,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
     ];
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
-        .links(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
+        .actions(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
         .section(Section::new("Slave").half().block(Block::facts(facts)))
         .section(usage::of_slave(visit, id).await.half()))
 }
@@ -129,13 +162,12 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         title: "Slaves",
         name: "slaves",
         only: &[("pool", pool)],
-        filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
+        filters: &[
+            if pool.is_empty() { Filter::PageSearch } else { SEARCH },
+            Filter::Choice("state", "State", SlaveState::WORDS),
+        ],
         heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
-        empty: if pool.is_empty() {
-            "No slaves yet. A slave appears after its first report."
-        } else {
-            "No slave has reported to this pool yet. A pool matches the exact id of a slave, not its label."
-        },
+        empty: if pool.is_empty() { "No slaves yet. A slave appears after its first report." } else { NO_REPORTS },
         orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
         sorted_by: "-Used today",
     };

@@ -71,7 +71,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let separate = renewals.separate_licenses();
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
-        .links([period_form::csv_link(visit, "export/renewals.csv")])
+        .actions([period_form::csv_link(visit, "export/renewals.csv")])
         .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
         .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string())))
         .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))

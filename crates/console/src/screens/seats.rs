@@ -27,7 +27,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
-        .links(visit.actions(&["bind-seats"], ""))
+        .actions(visit.actions(&["bind-seats"], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
         .section(refusals(visit, "").await))
@@ -115,8 +115,8 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .notice(paused)
         .lead(&seats.description)
         .links(visit.history(name))
-        .links(visit.actions(&["reserve-seats", "limit-seats"], name))
-        .links(visit.actions(binding_actions, name))
+        .actions(visit.actions(&["reserve-seats"], name))
+        .actions(visit.actions(binding_actions, name))
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
         .section(binding.map(|binding| binding_section(visit, binding)))
         .section(sessions(visit, name).await)
@@ -124,7 +124,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(peaks)
         .section(denials)
         .section(refusals(visit, name).await)
-        .section(Section::new("Limits").half().block(Block::facts(rules)))
+        .section(Section::new("Limits").half().links(visit.actions(&["limit-seats"], name)).block(Block::facts(rules)))
         .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations))))
 }
 

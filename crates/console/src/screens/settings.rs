@@ -2,9 +2,11 @@
 
 use quartermaster_api::native::default_settings;
 use quartermaster_core::domain::cluster::policy::Policy;
-use quartermaster_types::api::Settings;
+use quartermaster_presentation::vendors;
+use quartermaster_types::api::{License, Settings};
 use serde_json::{Value, json};
 
+use super::licenses;
 use crate::api::Result;
 use crate::forms::SETTINGS;
 use crate::url::Url;
@@ -13,8 +15,9 @@ use crate::visit::Visit;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let all: Settings = visit.api.get(Url::api("settings")).await?;
-    let page = Page::new("settings", "Settings").links(visit.actions(&["edit-settings"], ""));
-    Ok(page.section(settings(visit, &all)).section(policies(visit, &all)))
+    let installed = licenses::installed(visit).await?;
+    let page = Page::new("settings", "Settings").actions(visit.actions(&["edit-settings"], ""));
+    Ok(page.section(settings(visit, &all)).section(policies(visit, &all, &installed)))
 }
 
 fn settings(visit: &Visit, settings: &Settings) -> Section {
@@ -27,8 +30,14 @@ fn settings(visit: &Visit, settings: &Settings) -> Section {
     Section::new("Cluster").half().block(Block::Table(table))
 }
 
-fn policies(visit: &Visit, settings: &Settings) -> Section {
-    let rows = settings.policies.iter().map(|(name, choice)| {
+fn policies(visit: &Visit, settings: &Settings, installed: &[License]) -> Option<Section> {
+    let mut used = settings.policies.clone();
+    used.retain(|name, choice| vendors::is_policy_used(name, choice, installed));
+    if used.is_empty() {
+        return None;
+    }
+
+    let rows = used.iter().map(|(name, choice)| {
         let meaning = Policy::named(name).map_or("", glossary::policy);
         vec![
             Cell::text(words(name)).note(meaning),
@@ -36,5 +45,5 @@ fn policies(visit: &Visit, settings: &Settings) -> Section {
             Cell::links(visit.actions(&["set-policy"], name)),
         ]
     });
-    Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows)))
+    Some(Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows))))
 }

@@ -66,7 +66,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
     let facts = Block::facts(facts.into_iter().chain(warnings));
     let page = Page::new("sources", &source.name)
         .links(visit.history(&source.name))
-        .links(visit.actions(&["forget-source"], &source.name))
+        .actions(visit.actions(&["forget-source"], &source.name))
         .section(Section::new("Source").half().block(facts));
     if source.kind.has_features() {
         let features = features::list(visit, &source.name).await;

@@ -49,7 +49,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let Statement { from, to, .. } = statement;
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
-        .links([period_form::csv_link(visit, "export/statement.csv")])
+        .actions([period_form::csv_link(visit, "export/statement.csv")])
         .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
         .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))

@@ -159,7 +159,7 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
         title: "All items of this kind",
         name: "messages",
         only: &[("plain", "true"), ("category", category)],
-        heads: &attention::HEADS,
+        heads: &["Level", "Issue", "Details"],
         empty: "There are none.",
         ..List::default()
     };

@@ -51,7 +51,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     inputs.extend(period::inputs(visit, shown));
     let days =
         Section::new("By day").presets(period::presets(visit, shown)).block(Form::get(visit.here(), inputs, "Show"));
-    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
+    let page = Page::new("usage", "Usage").actions(visit.actions(&["true-up"], ""));
 
     let history = match history {
         Ok(history) => history,
@@ -65,8 +65,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .notice(visit.age.map(|_| open))
         .section(days.links([csv]).block(chart).blocks(remarks(&history)))
         .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
-        .section(changes(visit, by, pool, history.to).await.half())
-        .section(Section::new("Last 48 hours").block(hours(visit).await)))
+        .section(changes(visit, by, pool, history.to).await.half()))
 }
 
 /// Returns the column heading and the table title for a dimension.
@@ -208,7 +207,8 @@ pub(super) async fn hours(visit: &Visit) -> Result<Block> {
         let start = Timestamp::from_millis(last.millis().saturating_sub(ago * 3_600_000));
         let parts = response.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
         let name = |format| visit.clock.zone.format(start, format);
-        Bar { names: (name("%Y-%m-%d %H:%M"), name("%a %H:%M")), parts, limit: None }
+        let tick = if matches!(name("%H").as_str(), "00" | "12") { name("%a %H:%M") } else { String::new() };
+        Bar { names: (name("%Y-%m-%d %H:%M"), tick), parts, limit: None }
     });
     Ok(volume_chart("Volume by hour", &["Reported in that hour"], &bars.collect::<Vec<_>>()))
 }

@@ -42,10 +42,11 @@ impl Tone {
 #[derive(Template)]
 #[template(path = "link.html")]
 pub(crate) struct Link {
-    pub(super) label: String,
+    pub(crate) label: String,
     pub(crate) url: Url,
     /// The object that the button acts on, for screen readers.
     pub(crate) about: String,
+    pub(super) is_primary: bool,
     pub(crate) is_dangerous: bool,
     /// The reason why the button is disabled.
     pub(crate) disabled: Option<String>,
@@ -53,7 +54,7 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(label: impl Into<String>, url: Url) -> Link {
-        Link { label: label.into(), url, about: String::new(), is_dangerous: false, disabled: None }
+        Link { label: label.into(), url, about: String::new(), is_primary: false, is_dangerous: false, disabled: None }
     }
 }
 
@@ -169,6 +170,12 @@ impl Cell {
         // Rounding down could make usage that exceeds the quota look smaller than it.
         let shown = if used > quota { quantity::at_least(used) } else { quantity::human(used) };
         Cell { exact, ..Cell::meter(used, quota, &format!("{shown} of {}", quantity::exact(quota))) }
+    }
+
+    /// Shows how full a disk is. Unlike a quota, its size is rounded.
+    pub(crate) fn disk(used: u64, size: u64) -> Cell {
+        let exact = format!("{} of {} bytes", grouped(used), grouped(size));
+        Cell { exact, ..Cell::meter(used, size, &format!("{} of {}", quantity::human(used), quantity::human(size))) }
     }
 
     /// Shows a count against a total.

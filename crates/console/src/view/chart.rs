@@ -26,7 +26,7 @@ pub(crate) enum Unit {
 }
 
 pub(crate) struct Bar {
-    /// The full name, and a short one for the axis.
+    /// The full name, and a short one for the axis. If only some bars have a short name, exactly those are labeled.
     pub(crate) names: (String, String),
     /// A value for each series.
     pub(crate) parts: Vec<u64>,
@@ -41,6 +41,8 @@ pub(crate) struct Chart {
     /// The label of the limit line, or empty if there is none.
     limit: &'static str,
     rectangles: Vec<Rectangle>,
+    /// The area around each bar that shows its values on hover: left, width and text.
+    tooltips: Vec<(f64, f64, String)>,
     /// The segments of the limit line: left, right and height.
     lines: Vec<(f64, f64, f64)>,
     x_labels: Vec<(f64, String)>,
@@ -54,7 +56,6 @@ struct Rectangle {
     width: f64,
     height: f64,
     series: usize,
-    title: String,
 }
 
 impl Unit {
@@ -105,20 +106,24 @@ impl Chart {
             title,
             limit: if bars.iter().any(|bar| near(bar).is_some()) { limit } else { "" },
             rectangles: Vec::new(),
+            tooltips: Vec::new(),
             lines: Vec::new(),
             x_labels: Vec::new(),
             y_labels: marks.map(|value| (100.0 - percent(value), unit.text(value))).collect(),
             table: numbers(unit, &series, bars),
             series,
         };
+        let label_every = if bars.iter().any(|bar| bar.names.1.is_empty()) { 1 } else { bars.len().div_ceil(LABELS) };
         let place = 100.0 / bars.len() as f64;
         for (nth, bar) in bars.iter().enumerate() {
             let (left, mut y) = (place * nth as f64, 100.0);
             for (series, value) in bar.parts.iter().copied().enumerate().filter(|(_, value)| *value > 0) {
                 let (x, width, height) = (left + place * (1.0 - FILL) / 2.0, place * FILL, percent(value));
-                let title = format!("{}, {}: {}", bar.names.0, chart.series[series], unit.text(value));
                 y -= height;
-                chart.rectangles.push(Rectangle { x, y, width, height, series, title });
+                chart.rectangles.push(Rectangle { x, y, width, height, series });
+            }
+            if !bar.parts.is_empty() {
+                chart.tooltips.push((left, place, tooltip(unit, &chart.series, bar)));
             }
             let continues = nth > 0 && bars[nth - 1].limit == bar.limit;
             match (near(bar), chart.lines.last_mut()) {
@@ -126,12 +131,31 @@ impl Chart {
                 (Some(limit), _) => chart.lines.push((left, left + place, 100.0 - percent(limit))),
                 (None, _) => {}
             }
-            if (bars.len() - 1 - nth).is_multiple_of(bars.len().div_ceil(LABELS)) {
+            if !bar.names.1.is_empty() && (bars.len() - 1 - nth).is_multiple_of(label_every) {
                 chart.x_labels.push((left + place / 2.0, bar.names.1.clone()));
             }
         }
         chart
     }
+}
+
+/// Lists all values of a bar, one on each line.
+fn tooltip(unit: Unit, series: &[String], bar: &Bar) -> String {
+    let mut lines = vec![bar.names.0.clone()];
+    for (name, value) in series.iter().zip(&bar.parts) {
+        lines.push(format!("{name}: {}", unit.text(*value)));
+    }
+    if series.len() > 1 {
+        lines.push(format!("Total: {}", unit.text(bar.parts.iter().copied().fold(0, u64::saturating_add))));
+    }
+    if let Some(limit) = bar.limit {
+        let exact = match unit {
+            Unit::Bytes => quantity::exact(limit),
+            Unit::Seats => grouped(limit),
+        };
+        lines.push(format!("{}: {exact}", unit.limit_and_base().0));
+    }
+    lines.join("\n")
 }
 
 /// The smallest round number of which [`MAX_STEPS`] reach `highest`.

@@ -33,6 +33,8 @@ pub(crate) struct Input {
 pub(crate) enum Control {
     /// An `input` of this type.
     Line(&'static str),
+    /// A line of text, with values that the browser offers.
+    Suggestions(Vec<String>),
     Lines,
     /// A file, or its text.
     Document,

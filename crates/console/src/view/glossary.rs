@@ -12,6 +12,7 @@ const DEFINITIONS: &[(&str, &str)] = &[
     ("Highest", "The highest daily usage in the previous 30 days."),
     ("Change", "Change in usage from one week earlier. Today is compared up to the same time of day."),
     ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
+    ("Unallocated", "The part of the stack's quota that pools can still be given. A pool with the quota MAX uses it."),
     ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
     ("Days over", "Completed days in the license's warning window on which the pool exceeded its quota."),
     ("Warnings", "Days in the license's warning window on which the slave got a warning. Too many cause a violation."),

@@ -20,6 +20,8 @@ pub(crate) struct Page {
     title: String,
     lead: String,
     links: Vec<Link>,
+    /// The actions in the "More" menu.
+    more: Vec<Link>,
     sections: Vec<Section>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) status: StatusCode,
@@ -82,6 +84,13 @@ pub(crate) struct Summary {
     pub(crate) list: Option<Table>,
 }
 
+/// A part of the navigation. A screen that stands alone has no group title.
+pub(crate) struct ScreenGroup {
+    pub(crate) title: &'static str,
+    /// The name, title and URL of each screen.
+    pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
+}
+
 /// The navigation and header that a signed-in user sees.
 pub(crate) struct Frame<'a> {
     pub(crate) cluster: &'a str,
@@ -92,7 +101,7 @@ pub(crate) struct Frame<'a> {
     pub(crate) takes_writes: bool,
     pub(crate) attention: Option<Summary>,
     pub(crate) data_time: String,
-    pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
+    pub(crate) navigation: Vec<ScreenGroup>,
     /// The target of the "Look back" form.
     pub(crate) here: Url,
     pub(crate) at: String,
@@ -141,6 +150,19 @@ impl Page {
 
     pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Page {
         self.links.extend(links);
+        self
+    }
+
+    /// Adds actions, most important first. The first that is not dangerous becomes the primary button, and the others
+    /// go into a menu.
+    pub(crate) fn actions(mut self, actions: impl IntoIterator<Item = Link>) -> Page {
+        for action in actions {
+            if action.is_dangerous || self.links.iter().any(|link| link.is_primary) {
+                self.more.push(action);
+            } else {
+                self.links.push(Link { is_primary: true, ..action });
+            }
+        }
         self
     }
 
@@ -207,6 +229,10 @@ impl Section {
     pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Section {
         self.links.extend(links);
         self
+    }
+
+    pub(crate) fn has_form(&self) -> bool {
+        self.blocks.iter().any(|block| matches!(block, Block::Form(_)))
     }
 
     pub(crate) fn presets(self, presets: Vec<Preset>) -> Section {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use quartermaster_types::quantity::exact;
+
 /// A resource that licenses limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Allowance<'a> {
@@ -50,10 +52,8 @@ impl<'a> Allowance<'a> {
         if !matches!(self, Allowance::Quota(_) | Allowance::Audited(_) | Allowance::OtherSourcetypes) {
             return if amount == u64::MAX { "unlimited".to_owned() } else { amount.to_string() };
         }
-        let mut units = [(40, "TB"), (30, "GB"), (20, "MB")].into_iter();
-        let (bits, unit) =
-            units.find(|(bits, _)| amount > 0 && amount.trailing_zeros() >= *bits).unwrap_or((0, "bytes"));
-        format!("{} {unit}", amount >> bits)
+        let text = exact(amount);
+        if text.ends_with(" B") || text.ends_with(" KB") { format!("{amount} bytes") } else { text }
     }
 }
 

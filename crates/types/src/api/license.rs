@@ -196,6 +196,9 @@ pub struct Stack {
     pub kind: String,
     /// The combined volume of the stack's licenses, in bytes per day.
     pub quota_bytes: u64,
+    /// The part of the quota that no pool with a fixed size has. Absent if the node is older than 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unallocated_bytes: Option<u64>,
     /// Bytes used on the current license day.
     pub used_bytes: u64,
     /// Number of warnings within the window that constitutes a violation.

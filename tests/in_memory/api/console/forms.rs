@@ -325,3 +325,29 @@ async fn a_duration_needs_a_unit() {
     }
     assert_eq!(desk.read("seats/review").await["rules"]["lease_ms"], lease);
 }
+
+#[tokio::test]
+async fn names_are_offered_to_those_who_may_list_them() {
+    let mut desk = Desk::new().await;
+    desk.api("POST", "users", json!({"name": "ann", "password": PASSWORD, "roles": ["operator"]})).await;
+    desk.api("PUT", "user-groups/team", json!({"members": ["ann"]})).await;
+    for (form, name) in [
+        ("create-pool", "team"),
+        ("create-token", "ann"),
+        ("reserve-seats?name=review", "user:ann"),
+        ("reserve-seats?name=review", "group:team"),
+    ] {
+        desk.get(&format!("/ui/do/{form}")).await.is(200, &format!("<option value=\"{name}\""));
+    }
+    for user in ["", "ann", "deleted"] {
+        let form = desk.get(&format!("/ui/do/create-token?name={user}")).await.form();
+        assert_eq!([form["user"].as_str(), form["ttl_ms"].as_str()], [user, "30d"]);
+    }
+
+    desk.act("edit-pool?name=web", &[("owner", "team")]).await;
+    desk.act("edit-pool?name=web", &[("quota", "2GB")]).await;
+    assert_eq!(desk.read("pools/web").await["owner"], "team");
+
+    desk.sign_in("ann").await;
+    desk.get("/ui/do/edit-pool?name=web").await.is(200, "<input type=\"text\" id=\"field-owner\"");
+}

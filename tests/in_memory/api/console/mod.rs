@@ -2,6 +2,8 @@
 //! browser or several nodes are in `scripts/tools/console/console_check.py`.
 
 mod forms;
+mod journal;
+mod navigation;
 mod overview;
 mod owners;
 mod pages;
@@ -93,7 +95,8 @@ impl Answer {
             values.insert(attribute(tag, " name=\""), unescape(text).replace('\n', "\r\n"));
         }
         for select in between(form, "<select", "</select>") {
-            values.insert(attribute(select, " name=\""), attribute(select, " value=\""));
+            let chosen = between(select, "<option", ">").find(|tag| tag.ends_with(" selected")).unwrap_or(select);
+            values.insert(attribute(select, " name=\""), attribute(chosen, " value=\""));
         }
         values
     }

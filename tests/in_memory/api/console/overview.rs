@@ -128,8 +128,8 @@ async fn presets_select_the_period_of_each_chart() {
     for target in ["usage?by=pool", "pool?name=web", "seat-type?name=review"] {
         let show = async |period: &str| desk.get(&format!("/ui/{target}&period={period}")).await;
         let month = show("").await;
-        month.is(200, "aria-current=\"true\">Recent");
-        month.is(200, "period=last-365-days#period\">1 year");
+        month.is(200, "aria-current=\"true\">30 days");
+        month.is(200, "period=last-365-days#period\">365 days");
         assert!(month.charted_days()[0] >= "11-28", "{target}");
         let [first, last] = show("90d").await.charted_days().map(str::to_owned);
         assert!(first.as_str() <= "11-22" && last.as_str() < "12-27", "{target}: {first} to {last}");
@@ -137,10 +137,11 @@ async fn presets_select_the_period_of_each_chart() {
         november.is(200, "aria-current=\"true\">Last month");
         assert!(november.charted_days().iter().all(|day| day.starts_with("11-")), "{target}");
     }
-    desk.get("/ui/slave?name=web-1&period=7d").await.is(200, "aria-current=\"true\">7 days");
+    desk.get("/ui/slave?name=web-1&period=90d").await.is(200, "aria-current=\"true\">90 days");
+    desk.get("/ui/usage?period=7d").await.is(200, "value=\"2026-12-20\"");
     desk.get("/ui/seat-type?name=review").await.is(200, "at most 1 of 1");
     let dates = desk.get("/ui/usage?from=2026-12-02").await;
-    dates.is(200, "href=\"/ui/usage?period=last-7-days#period\"");
+    dates.is(200, "href=\"/ui/usage?period=last-90-days#period\"");
     assert!(!dates.text.contains("aria-current=\"true\""));
 }
 
@@ -172,4 +173,71 @@ async fn holders_see_how_long_they_have_held_a_seat_and_can_return_it() {
         desk.act(&action, &[]).await;
     }
     assert_eq!(desk.read("sessions?type=cad").await["items"], json!([]));
+}
+
+#[tokio::test]
+async fn a_policy_is_hidden_until_it_is_changed() {
+    let desk = Desk::new().await;
+    assert!(!desk.get("/ui/settings").await.text.contains("set-policy"));
+
+    desk.act("set-policy?name=nuix_workers_beyond_free", &[("choice", "refuse")]).await;
+    let page = desk.get("/ui/settings").await;
+    let policies = rows(page.section("Policies"));
+    assert!(policies.len() == 1 && policies[0].contains("Nuix"), "{policies:?}");
+}
+
+#[tokio::test]
+async fn a_quota_has_the_same_unit_in_tiles_and_messages() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Large", "quota": "1436GB", "expires": "2026-12-10"})).await;
+    let page = desk.get("/ui/").await;
+    page.is(200, "3 GB of 1.5 TB");
+    page.is(200, "from 1.5 TB to 100 GB");
+}
+
+#[tokio::test]
+async fn the_unallocated_quota_is_shown_wherever_a_quota_is_chosen() {
+    let desk = Desk::new().await;
+    assert_eq!(desk.read("stacks/enterprise").await["unallocated_bytes"], 99_u64 << 30);
+    for page in ["pools", "pool?name=web"] {
+        desk.get(&format!("/ui/{page}")).await.is(200, "<bdi>99 GB</bdi>");
+    }
+    for form in ["create-pool", "edit-pool?name=web"] {
+        desk.get(&format!("/ui/do/{form}")).await.is(200, "99 GB unallocated");
+    }
+}
+
+#[tokio::test]
+async fn slaves_and_the_hourly_chart_are_shown_once() {
+    let desk = Desk::new().await;
+    for page in ["/ui/pool?name=web", "/ui/slaves?name=web"] {
+        assert_eq!(desk.get(page).await.text.matches("/ui/slave?name=web-1").count(), 1, "{page}");
+    }
+    assert!(!desk.get("/ui/usage").await.text.contains("Last 48 hours"));
+}
+
+#[tokio::test]
+async fn one_search_covers_pools_and_slaves_from_ten_rows() {
+    let desk = Desk::new().await;
+    for count in 2..=10 {
+        assert!(!desk.get("/ui/pools").await.text.contains("class=\"filter\""), "before slave {count}");
+        desk.api("POST", "usage", json!({"slave": format!("host-{count}"), "sequence": 1, "rows": []})).await;
+    }
+    assert_eq!(desk.get("/ui/pools").await.text.matches("type=\"search\"").count(), 1);
+
+    let found = desk.get("/ui/pools?search=web").await;
+    found.is(200, "Search pools and slaves");
+    assert_eq!([rows(found.section("Pools")).len(), rows(found.section("Slaves")).len()], [1, 1]);
+}
+
+#[tokio::test]
+async fn a_tooltip_lists_the_whole_day_and_hours_are_labeled_at_midnight_and_noon() {
+    let desk = Desk::new().await;
+    desk.api("POST", "usage", json!({"slave": "db-1", "sequence": 1, "rows": [{"bytes": 1_u64 << 30}]})).await;
+    let tooltip = "<title>2026-11-22\nweb-1: 3 GB\ndb-1: 1 GB\nTotal: 4 GB\nQuota: 100 GB</title>";
+    desk.get("/ui/usage?by=slave").await.is(200, tooltip);
+
+    let today = desk.get("/ui/").await;
+    let ticks: Vec<&str> = between(today.section("Last 48 hours"), "\"middle\">", "<").collect();
+    assert_eq!(ticks, ["Fri 12:00", "Sat 00:00", "Sat 12:00", "Sun 00:00"]);
 }

@@ -75,7 +75,7 @@ async fn every_link_works_and_names_are_escaped() {
 #[tokio::test]
 async fn odd_parameters_break_no_page() {
     let desk = Desk::new().await;
-    let places = "?at pool?name license?name record?name seat-type?name user?name pools?slaves.search pools?pools.after \
+    let places = "?at pool?name license?name record?name seat-type?name user?name pools?search slaves?name pools?pools.after \
                   usage?from usage?to usage?by usage?period journal?journal.from journal?journal.after journal?journal.kind ?done \
                   do/set-policy?name do/revoke-token?name do/remove-node?name export/usage.csv?to export/journal.csv?from";
     let long = "é".repeat(4_000);
@@ -174,7 +174,7 @@ async fn an_export_has_all_rows_and_all_columns() {
         let report = |nth| json!({"slave": format!("many-{half}-{nth}"), "sequence": 1, "rows": [{"bytes": 1}]});
         desk.api("POST", "usage", json!({"reports": (0..600).map(report).collect::<Vec<_>>()})).await;
     }
-    let page = desk.get("/ui/pools?slaves.search=MANY").await;
+    let page = desk.get("/ui/pools?search=MANY").await;
     assert_eq!(page.text.matches("/ui/slave?").count(), 50);
     page.is(200, "/ui/export/slaves.csv?search=MANY");
     assert_eq!(desk.get("/ui/export/slaves.csv?search=MANY").await.text.lines().count(), 1 + 1_200);

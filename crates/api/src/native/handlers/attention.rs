@@ -69,6 +69,14 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     items.extend(notices(state).iter().take(MAX_PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
     }));
+    // The pool of a free or trial license cannot be edited.
+    let is_fixed = |name: &str| state.pools.by_name.get(name).is_some_and(|pool| pool.fixed);
+    for found in &mut items {
+        if found.remedy == Some(Remedy::RaiseQuota) && found.target.as_deref().is_some_and(is_fixed) {
+            found.remedy = Some(Remedy::InstallLicense);
+            found.target = None;
+        }
+    }
     health::sort(&mut items);
     Ok(Response::ok(&Attention { items }))
 }

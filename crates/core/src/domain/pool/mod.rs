@@ -464,6 +464,14 @@ pub fn sized_sums(state: &State) -> Map<Name, u64> {
     sums
 }
 
+/// Returns the part of a stack's quota that its sized pools leave over.
+#[must_use]
+pub fn unallocated_bytes(state: &State, stack: &Name) -> u64 {
+    let pools = state.pools.by_name.values().filter(|pool| pool.stack == *stack);
+    let taken = pools.map(|pool| pool.quota.bytes()).fold(0, u64::saturating_add);
+    state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes).saturating_sub(taken)
+}
+
 /// Returns a pool's quota for today, in bytes.
 #[must_use]
 pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u64 {

@@ -6,6 +6,7 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::stack::Stack;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
 use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::pool::unallocated_bytes;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -258,6 +259,7 @@ fn stack(stack: &Stack, state: &State) -> schema::Stack {
         label: stack.label.to_string(),
         kind: stack.kind.to_string(),
         quota_bytes: stack.quota_bytes,
+        unallocated_bytes: Some(unallocated_bytes(state, &stack.id)),
         used_bytes: stack.used.on(state.calendar.today),
         max_violations: stack.max_violations,
         window_days: stack.window_days,
