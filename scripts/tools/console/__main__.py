@@ -8,15 +8,21 @@ from testkit.tool import run_main
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak browser", description=__doc__)
-    parser.add_argument("--screenshots", type=Path, metavar="DIR", help="save each page in the light, dark and phone layouts")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--screenshots", type=Path, metavar="DIR", help="save the scenario's pages at both widths, in both themes")
+    mode.add_argument("--gallery", type=Path, metavar="DIR", help="only check and save every screen, empty and with sample data")
     options = parser.parse_args()
-    if options.screenshots:
-        options.screenshots.mkdir(parents=True, exist_ok=True)
+    if folder := options.screenshots or options.gallery:
+        folder.mkdir(parents=True, exist_ok=True)
 
     # Imported late, so that --help works without Selenium.
     from console.console_check import check
+    from console.gallery import create
 
-    check(options.screenshots)
+    if options.gallery:
+        create(options.gallery)
+    else:
+        check(options.screenshots)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,8 @@ PAGE_SECONDS = 90
 TRANSIENT = (WebDriverException, local.Refused)
 FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-networking disable-component-update disable-sync"
 WIDE, PHONE = 1360, 390
+# The default comes last, so that an inspection ends with it.
+LOOKS = {"phone-dark": (PHONE, "dark"), "phone-light": (PHONE, "light"), "dark": (WIDE, "dark"), "light": (WIDE, "light")}
 
 
 class Browser:
@@ -108,6 +110,16 @@ class Browser:
             faults.append("it is wider than the window")
         log = self.driver.get_log("browser")
         return faults + [line["message"] for line in log if line["source"] in ("javascript", "security")]
+
+    def inspect(self, name: str, axe: str, screenshots: Path | None) -> list[str]:
+        """Returns the faults of the open page at both widths and in both themes, and optionally saves screenshots."""
+        faults = []
+        for look, how in LOOKS.items():
+            self.look(*how)
+            faults += [f"{name}, {look}: {fault}" for fault in self.faults(axe)]
+            if screenshots:
+                self.screenshot(screenshots / f"{name}-{look}.png")
+        return faults
 
     def screenshot(self, file: Path) -> None:
         picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 from datetime import datetime
 from pathlib import Path
 from urllib.parse import quote
@@ -20,7 +21,6 @@ from console.estate import GB, USER_PASSWORD, Estate
 
 SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
 SCREENS += ["statement?period=this-month&cost=1200", "renewals?period=this-month&within=400"]
-LOOKS = {"light": (WIDE, "light"), "dark": (WIDE, "dark"), "phone": (PHONE, "light")}
 ODD_NAMES = ["<script>alert(1)<", "\"'><img src=x onerror=alert(1)>", "=1+1", "\u202eשלום عالم", "W" * 100]
 
 
@@ -35,11 +35,7 @@ class Day:
 
     def inspect(self, name: str) -> None:
         """Checks the page that is open in each look."""
-        for look, how in reversed(LOOKS.items()):
-            self.browser.look(*how)
-            self.faults += [f"{name}, {look}: {fault}" for fault in self.browser.faults(self.axe)]
-            if self.screenshots:
-                self.browser.screenshot(self.screenshots / f"{name}-{look}.png")
+        self.faults += self.browser.inspect(name, self.axe, self.screenshots)
 
     def sign_in(self) -> None:
         self.browser.fill({"User name": "admin", "Password": PASSWORD})
@@ -79,6 +75,9 @@ class Day:
         for page in [*SCREENS, "pool?name=batch", "slave?name=web-1", "seat-type?name=review", "user?name=admin"]:
             self.open(page)
             self.inspect(page.partition("?")[0] or "today")
+        self.open("cluster")
+        disk = self.browser.find('//td[@data-label="Disk"]').text
+        assert re.search(r" of \d{1,4}(\.\d)? [MGTP]B", disk), disk
 
     def read_the_manual(self) -> None:
         """follows each screen's link to the manual"""
@@ -92,14 +91,42 @@ class Day:
         self.browser.press("Console")
 
     def use_a_phone(self) -> None:
-        """sees every screen's link on a phone, and picks a period"""
+        """opens the menu on a phone, and picks a period"""
         self.open("seat-type?name=review")
         self.browser.look(PHONE, "light")
+        assert self.browser.find("//header").size["height"] < 60, "the header has one row"
+        assert not self.browser.find("//nav").is_displayed()
+        self.browser.find('//button[.="Menu"]').click()
+        self.browser.sees("Renewals", "Look back", "Sign out")
         edges = "return [...document.querySelectorAll('nav li')].map(tab => tab.getBoundingClientRect().right)"
         assert max(self.browser.driver.execute_script(edges)) <= PHONE
-        self.browser.press("1 year")
-        assert self.browser.find('//*[@aria-current="true"]').text == "1 year"
+        ActionChains(self.browser.driver).send_keys(Keys.ESCAPE).perform()
+        assert not self.browser.find("//nav").is_displayed()
+        self.browser.press("365 days")
+        assert self.browser.find('//*[@aria-current="true"]').text == "365 days"
         self.browser.look(WIDE, "light")
+
+    def use_menus(self) -> None:
+        """closes menus with Escape and with a click, and follows actions"""
+        self.open("pool?name=web")
+        for label in ("attention", "Look back", "More"):
+            summary = self.browser.find(f'//summary[contains(., "{label}")]')
+            menu = self.browser.find(f'//summary[contains(., "{label}")]/..')
+            summary.click()
+            assert menu.get_property("open"), label
+            ActionChains(self.browser.driver).send_keys(Keys.TAB, Keys.ESCAPE).perform()
+            assert not menu.get_property("open") and self.browser.driver.switch_to.active_element == summary, label
+            summary.click()
+            self.browser.find("//h1").click()
+            assert not menu.get_property("open"), label
+        self.browser.find('//summary[.="More"]').click()
+        self.browser.press("Edit gate")
+        self.send({"Close at": "95%"}, "Save")
+        self.open("journal?journal.object=web")
+        self.browser.sees("web: closing threshold from 98% to 95%", "web: quota from 200 GB to 140 GB")
+        self.open("")
+        self.browser.press("Raise quota", row="Pool batch")
+        self.browser.sees("Edit pool: batch", "450 GB unallocated")
 
     def install(self) -> None:
         """installs a license from a file that Notepad has saved"""
@@ -208,6 +235,8 @@ class Day:
 
     def watch(self) -> None:
         """finds a pool by keyboard, and watches usage arrive"""
+        # The search appears with the tenth slave.
+        self.estate.api().post("usage", {"slave": "idle", "sequence": 1, "rows": []})
         self.open("pools")
         self.browser.leave(ActionChains(self.browser.driver).send_keys("/", "AUTO_GENERATED_POOL_E", Keys.ENTER).perform)
         self.browser.sees("0 B of 450 GB")
@@ -216,6 +245,12 @@ class Day:
         self.estate.api().post("usage", self.estate.report("newcomer", 7 * GB))
         wait_until("the report shows", lambda: "\n7 GB of 450 GB" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
         assert self.browser.driver.switch_to.active_element.text == "New pool"
+
+        ActionChains(self.browser.driver).send_keys("/").perform()
+        self.estate.api().post("usage", self.estate.report("newcomer", GB))
+        wait_until("updates continue", lambda: "\n8 GB of 450 GB" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
+        ActionChains(self.browser.driver).send_keys("x").perform()
+        wait_until("typing holds them", lambda: "Updates on hold" in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
 
     def release(self) -> None:
         """asks why a seat was refused, and releases one"""
@@ -251,7 +286,7 @@ class Day:
     def create_tokens(self) -> None:
         """creates a restricted token, and with the password an unrestricted one"""
         self.open("do/create-token")
-        self.browser.fill({"Label": "nightly job", "Valid for": "1d"})
+        self.browser.fill({"Label": "nightly job"})
         self.browser.press("Create token")
         self.browser.sees("Your new token")
         self.open("do/create-token")
@@ -380,7 +415,7 @@ class Day:
 
 
 STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
-STEPS += [Day.read_the_manual, Day.use_a_phone]
+STEPS += [Day.read_the_manual, Day.use_a_phone, Day.use_menus]
 STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 

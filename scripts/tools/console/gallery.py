@@ -1,0 +1,82 @@
+"""Checks every screen with axe-core and saves its screenshots, on an empty cluster and with the demo's sample data."""
+
+import os
+import shutil
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from sample import Sample
+from testkit.checks import expect, say
+from testkit.client import PASSWORD
+from testkit.cluster import start_cluster
+from testkit.legacy import local
+from testkit.node import current_binary
+from testkit.tool import clean_own_environment, temp_dir
+
+from console.browser import PHONE, Browser
+
+# All forms share one template, so a few of them show every kind of field.
+FORMS = ("do/install-license", "do/edit-pool", "do/reserve-seats", "do/create-token", "do/create-user")
+LINKS = """return [...document.querySelectorAll('a[href^="/ui/"]')].map(link => link.getAttribute('href').slice(4))"""
+
+
+class Gallery:
+    def __init__(self, browser: Browser, axe: str, output: Path) -> None:
+        self.browser, self.axe, self.output = browser, axe, output
+        self.faults: list[str] = []
+
+    def inspect(self, name: str) -> None:
+        say(name)
+        self.faults += self.browser.inspect(name, self.axe, self.output)
+
+    def tour(self, prefix: str, address: str, password: str) -> None:
+        """Signs in, and follows links until it has seen one page of each kind."""
+        self.browser.driver.get(f"{address}/ui/")
+        self.inspect(f"{prefix}-sign-in")
+        self.browser.fill({"User name": "admin", "Password": password})
+        self.browser.press("Sign in")
+        self.browser.sees("Sign out")
+
+        pending = ["", "messages", "statement?period=this-month"]
+        seen = set()
+        while pending:
+            target = pending.pop(0)
+            path = urlsplit(target).path
+            if path in seen or ("/" in path and path not in FORMS):
+                continue
+            seen.add(path)
+            self.browser.driver.get(f"{address}/ui/{target}")
+            pending += self.browser.driver.execute_script(LINKS)
+            self.inspect(f"{prefix}-{path.removeprefix('do/') or 'today'}")
+
+    def menus(self, address: str) -> None:
+        buttons = {"navigation": '//*[@id="menu"]', "attention": '//*[@id="attention"]//summary', "more": '//summary[.="More"]'}
+        for name, button in buttons.items():
+            self.browser.driver.get(f"{address}/ui/pool?name=web")
+            self.browser.look(PHONE, "light")
+            self.browser.find(button).click()
+            self.inspect(f"demo-menu-{name}")
+
+
+def create(output: Path) -> None:
+    axe = Path(os.environ["QM_AXE"]).read_text(encoding="utf-8")
+    clean_own_environment()
+    with temp_dir() as folder:
+        browser = Browser(folder)
+        gallery = Gallery(browser, axe, output)
+        with browser.driver:
+            with start_cluster(folder, 1) as empty:
+                gallery.tour("empty", empty.members[0].api, PASSWORD)
+                browser.press("Sign out")
+
+            sample = Sample(folder / "demo", str(current_binary()))
+            try:
+                demo = sample.up(say)
+                gallery.tour("demo", demo["nodes"][0]["api"], demo["admin"]["password"])
+                gallery.menus(demo["nodes"][0]["api"])
+            finally:
+                local.stop_all(sample.builder.nodes)
+
+    shutil.copyfile(output / "demo-today-light.png", output / "console.png")
+    say(f"to update the README, copy {output / 'console.png'} to docs/")
+    expect(not gallery.faults, "\n".join(["no page has a fault", *gallery.faults]))
