@@ -141,6 +141,7 @@ fn guessed_commands_lead_to_the_real_ones() {
         ("pool craete web", "'create'"),
         ("settings get", "'show'"),
         ("group create ops", "'user-group --help'"),
+        ("user-group add lab", "'user-group edit NAME --add USER'"),
         ("node list", "'cluster members'"),
         ("logs", "'journal tail'"),
     ] {

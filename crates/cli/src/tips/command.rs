@@ -134,6 +134,16 @@ fn missing_command(noun: &str, verb: &str) -> Option<&'static str> {
         ("user" | "user-group" | "role", "rename") => "users, user groups and roles cannot be renamed",
         ("seat", "renew" | "extend" | "refresh") => "to renew the lease of a seat, use 'seat beat'",
         ("token", "renew" | "extend" | "refresh") => "tokens cannot be extended; get a new one with 'token create'",
+        // `create` would replace an existing object, which is rarely what these verbs mean.
+        ("user-group", "add" | "join") => {
+            "to add members, use 'user-group edit NAME --add USER'; for a new group, use 'user-group create'"
+        }
+        ("role", "add" | "grant" | "edit" | "update") => {
+            "'role put' creates a role, or replaces all of its permissions; see them with 'role show'"
+        }
+        ("user", "disable" | "enable") => "use 'user edit' to disable or enable a user",
+        ("user", "passwd") => "to change a password, use 'user password'",
+        ("seat", "free" | "available") => "to see the available seats, use 'seat list'",
         ("seat", "create" | "add" | "new") => "seats come from 'license issue --seats TYPE=COUNT', or from 'seat bind'",
         ("license", "create" | "new" | "make") => "to create your own license, use 'license issue'",
         ("backup" | "quartermaster", "restore") => "to create a cluster from a backup, see 'cluster restore --help'",
@@ -145,7 +155,9 @@ fn missing_command(noun: &str, verb: &str) -> Option<&'static str> {
         ("quartermaster" | "cluster", "node" | "nodes" | "member" | "members") => {
             "to list the nodes, use 'cluster members'; for other tasks, see 'cluster --help'"
         }
-        ("quartermaster", "log" | "logs" | "events" | "history") => "to see recent changes, use 'journal tail'",
+        ("quartermaster", "log" | "logs" | "events" | "history" | "audit") => {
+            "to see recent changes, use 'journal tail'"
+        }
         ("quartermaster", "alerts" | "messages" | "problems" | "warnings") => "to see all problems, use 'status'",
         ("quartermaster", "get" | "list" | "ls" | "show" | "describe" | "create" | "add") => {
             "the kind of object comes first, as in 'pool list'"

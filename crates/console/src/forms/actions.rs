@@ -119,7 +119,8 @@ const LICENSES: &[Action] = &[
         subject: LICENSE,
         fields: &[LICENSE_FILE],
         effect: "Choose the license that follows this one. The preview shows what changes when it starts, and how \
-            recent days would have looked with only the new license. The old license stays valid until it expires.",
+            recent days would have looked with only the new license. The old license stays valid until it expires. \
+            To renew a license that you issued yourself, run quartermaster license issue again.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),

@@ -39,8 +39,8 @@ pub(super) struct Draft<'a> {
     action: &'static Action,
     current: Current,
     values: Values,
-    /// The entered slaves that have never reported.
-    unknown_slaves: Vec<String>,
+    /// A warning about entered names that the cluster does not know.
+    unknown_names: Option<String>,
 }
 
 impl<'a> Draft<'a> {
@@ -56,7 +56,7 @@ impl<'a> Draft<'a> {
             }
             current => current?,
         };
-        Ok(Draft { visit, screen, action, current, values, unknown_slaves: Vec::new() })
+        Ok(Draft { visit, screen, action, current, values, unknown_names: None })
     }
 
     /// Opens a form filled with the current values.
@@ -100,9 +100,9 @@ impl<'a> Draft<'a> {
         self.action.fields.iter().find(|field| field.kind == kind)
     }
 
-    /// Returns true if a preview is required. An unknown slave may be a typo, so it always forces one.
+    /// Returns true if a preview is required. An unknown name may be a typo, so it always forces one.
     fn needs_preview(&self) -> bool {
-        self.action.confirm == Confirm::Preview || !self.unknown_slaves.is_empty()
+        self.action.confirm == Confirm::Preview || self.unknown_names.is_some()
     }
 
     async fn resolve_slaves(&mut self) -> Result<()> {
@@ -110,9 +110,25 @@ impl<'a> Draft<'a> {
             let (typed, before) = (self.values.get(field.name), self.values.get(&field.before()));
             let (lines, unknown) = slaves::resolve(self.visit, typed, before).await?;
             self.values.set(field.name, lines);
-            self.unknown_slaves = unknown;
+            if !unknown.is_empty() {
+                self.unknown_names = Some(format!("No reports have been received from {} yet.", edits::few(&unknown)));
+            }
         }
         Ok(())
+    }
+
+    async fn check_principal(&mut self) {
+        let Some(field) = self.field(Kind::Principal) else { return };
+        let (list, what, name) = match self.values.get(field.name).trim().split_once(':') {
+            Some(("user", name)) => ("users", "user", name),
+            Some(("group", name)) => ("user-groups", "user group", name),
+            _ => return,
+        };
+
+        let found = self.visit.api.read(Url::api(list).join(name)).await;
+        if found.is_err_and(|problem| problem.status == StatusCode::NOT_FOUND) {
+            self.unknown_names = Some(format!("There is no {what} {}.", readable(name)));
+        }
     }
 
     fn read_only(&self) -> Option<Problem> {
@@ -125,6 +141,7 @@ impl<'a> Draft<'a> {
             return Err(problem);
         }
         self.resolve_slaves().await?;
+        self.check_principal().await;
         let one_time = self.one_time_password();
         let call = self.call()?;
         if self.needs_preview() && self.values.get(PREVIEWED) != fingerprint(&call.body) {
@@ -305,10 +322,9 @@ impl<'a> Draft<'a> {
     fn own_changes(&self, call: &Call) -> Section {
         let texts = |field: &'static Field| (field, [self.values.get(&field.before()), self.values.get(field.name)]);
         let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.");
-        let unknown = (!self.unknown_slaves.is_empty()).then(|| {
-            let text = format!("No reports have been received from {} yet.", edits::few(&self.unknown_slaves));
+        let unknown = self.unknown_names.clone().map(|text| {
             Block::Notice(
-                Notice::new(Tone::Warning, text).more("Check the spelling, or continue if they will report later."),
+                Notice::new(Tone::Warning, text).more("Check the spelling, or continue if you expect them later."),
             )
         });
         let is_settings = self.action.subject == Subject::Settings;

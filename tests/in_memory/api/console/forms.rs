@@ -351,3 +351,16 @@ async fn names_are_offered_to_those_who_may_list_them() {
     desk.sign_in("ann").await;
     desk.get("/ui/do/edit-pool?name=web").await.is(200, "<input type=\"text\" id=\"field-owner\"");
 }
+
+#[tokio::test]
+async fn a_reservation_for_an_unknown_name_has_to_be_confirmed() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/reserve-seats?name=review").await;
+
+    let preview = desk.send(&form, &[("for", "user:amdin"), ("seats", "1")]).await;
+    preview.is(200, "There is no user amdin.");
+    assert_eq!(desk.read("seats/review").await["reservations"], json!([]));
+
+    desk.send(&preview, &[]).await.is(303, "");
+    assert_eq!(desk.read("seats/review").await["reservations"][0]["seats"], 1);
+}

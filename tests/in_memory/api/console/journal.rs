@@ -28,7 +28,8 @@ async fn the_journal_says_what_changed() {
     for (.., text) in edits {
         page.is(200, &format!("<bdi>{text}</bdi>"));
     }
-    assert!(!page.text.contains(">Done<"), "{}", page.text);
+    let (_, rows) = page.text.rsplit_once("<tbody>").unwrap();
+    assert!(!rows.contains(">Done<"), "{rows}");
 }
 
 #[tokio::test]
