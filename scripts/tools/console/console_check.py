@@ -371,6 +371,7 @@ class Day:
         self.browser.sees("not possible until")
         form = self.browser.driver.current_window_handle
         self.browser.driver.switch_to.new_window("tab")
+        self.browser.look(WIDE, "light")
         self.open("")
         self.browser.press("Sign out")
         self.browser.press("Sign in")
