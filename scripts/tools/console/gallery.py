@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from sample import Sample
 from testkit.checks import expect, say
-from testkit.client import PASSWORD
+from testkit.client import PASSWORD, Client
 from testkit.cluster import start_cluster
 from testkit.legacy import local
 from testkit.node import current_binary
@@ -49,6 +49,21 @@ class Gallery:
             pending += self.browser.driver.execute_script(LINKS)
             self.inspect(f"{prefix}-{path.removeprefix('do/') or 'today'}")
 
+    def flexnet(self, client: Client) -> None:
+        """Adds a FlexNet feature and a bound seat type, which the demo lacks, and inspects their pages."""
+        reading = {
+            "kind": "flexnet",
+            "licenses": [],
+            "meters": [{"name": "sim", "unit": "seats", "daily": False, "limit": 10, "used": 7}],
+            "holders": {"interval_ms": 180_000, "hosts": {"sim": {"desk-1": 4, "desk-2": 3}}},
+        }
+        client.call(200, "PUT", "/api/v1/seats/sim/binding", {"source": "eda", "feature": "sim", "spare": 1})
+        client.call(204, "POST", "/api/v1/sources/eda/readings", reading)
+        client.check()
+        for target in ("feature?source=eda&name=sim", "seat-type?name=sim", "source?name=eda"):
+            self.browser.driver.get(f"{client.node.api}/ui/{target}")
+            self.inspect(f"flexnet-{urlsplit(target).path}")
+
     def menus(self, address: str) -> None:
         buttons = {"navigation": '//*[@id="menu"]', "attention": '//*[@id="attention"]//summary', "more": '//summary[.="More"]'}
         for name, button in buttons.items():
@@ -67,6 +82,7 @@ def create(output: Path) -> None:
         with browser.driver:
             with start_cluster(folder, 1) as empty:
                 gallery.tour("empty", empty.members[0].api, PASSWORD)
+                gallery.flexnet(empty.client())
                 browser.press("Sign out")
 
             sample = Sample(folder / "demo", str(current_binary()))

@@ -171,5 +171,7 @@ fn fields(visit: &Visit, object: &Value) -> Block {
     let outer = object.as_object().into_iter().flatten().filter(|(name, _)| *name != TAG);
     let all = outer
         .flat_map(|field| field.1.as_object().map_or_else(|| vec![field], |inner| inner.iter().take(ROWS).collect()));
-    Block::facts(all.map(|(name, value)| (words(name), Cell::field(&visit.clock, name, value))))
+    // The API's `kept` is called "Reserved" on every other screen.
+    let label = |name: &str| words(if name == "kept" { "reserved" } else { name });
+    Block::facts(all.map(|(name, value)| (label(name.as_str()), Cell::field(&visit.clock, name, value))))
 }

@@ -202,7 +202,7 @@ async fn vendor_permissions(visit: &Visit, rights: &Rights) -> Option<Section> {
     }
 
     let table = Table::new(&["Product", "Roles", "Privileges"], rows);
-    Some(Section::new("Equivalent vendor permissions").half().block(Block::Table(table)))
+    Some(Section::new("Equivalent vendor permissions").block(Block::Table(table)))
 }
 
 const fn is_locked(user: &User) -> bool {

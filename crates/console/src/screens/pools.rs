@@ -33,7 +33,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ]
     });
     let table = Table::new(&["Stack", "Used today", "Unallocated", "Violation after", "Pools"], rows)
-        .or("The active group has no license.");
+        .or("No active license grants volume.");
     let pools = List {
         title: "Pools",
         name: "pools",
@@ -139,7 +139,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
     let id = &slave.slave;
     let off = slave.features.iter().filter(|(_, is_on)| !**is_on).map(|(name, _)| name);
     let facts = [
-        ("GUID", Cell::code(id)),
+        ("Id", Cell::code(id)),
         ("State", slave_state(&slave)),
         ("Pool", visit.named("pool", slave.pool.as_deref().unwrap_or_default())),
         ("Used today", Cell::bytes(slave.used_bytes)),

@@ -129,7 +129,7 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
     let (from, to) = period::days(visit);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
     let bar = |one: &SourceDay| Bar {
-        names: (one.day.to_string(), one.day.0.format("%m-%d").to_string()),
+        names: (one.day.to_string(), one.day.0.format("%b %-d").to_string()),
         parts: vec![one.used],
         limit: one.limit,
     };

@@ -30,7 +30,7 @@ const DEFINITIONS: &[(&str, &str)] = &[
     ),
     ("Seat-hours", "The time for which seats were held. A user's time is divided equally among their groups."),
     ("Peak day", "The volume of the day with the highest usage in the period."),
-    ("Over quota", "Days in the period on which usage exceeded that day's quota."),
+    ("Over quota", "Days in the period on which usage exceeded that day's quota, even if the day has not ended."),
     ("Without renewal", "Compares the usage in the period with the limit that remains after the license expires."),
     ("Median day", "Half of the days in the period had at most this volume. Idle days count as zero."),
     ("Covers", "The share of the time for which at most this many seats were held."),
